@@ -2,8 +2,9 @@
 # storage engine; the second holds only the runtime files, and runs as an unprivileged user.
 #
 #   docker build -t pegasus .        # or: docker build -t pegasus - < dist/pegasus-VERSION-image.tar.gz
-#   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --advertise=127.0.0.1:34601 --http=0.0.0.0:34900
+#   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --advertise=127.0.0.1:34601 --http=0.0.0.0:34900 --trusted-network
 #
+# Without --trusted-network, a server on such an address needs authentication and TLS (docs/SECURITY.md).
 # A replica server has a port per shard: --listen=HOST:34801 --shard-port=34802 selects the ones exposed below.
 # Data is below /data. Give servers PEGASUS_HTTP=0.0.0.0:34900: the health check queries that
 # address, or 127.0.0.1:34900 without the variable. For a trial cluster, see docs/operate/deploy-docker.md.

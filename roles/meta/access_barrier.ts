@@ -13,6 +13,7 @@ import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import type { TaskHost } from "./leader_tasks.ts";
 
 const ATTEMPT_MS = 2000;
+const FOLLOWER_MS = 5000;
 const RETRY_MS = 100;
 const WAIT_MS_MAX = 60_000;
 /** The share of the caller's timeout that is spent waiting. The rest is for the response. */
@@ -26,12 +27,17 @@ export interface AccessChange {
   readonly mayRevoke: boolean;
 }
 
+/** Call it when a change is stored. Returns a sentence for each other cluster in which the revoked access may remain. */
+export type FollowerCheck = (timeoutMs: number) => Promise<string[]>;
+
 /** What the barrier needs of the meta server. */
 export interface BarrierHost extends Pick<TaskHost, "core" | "client" | "clock" | "pause"> {
   readonly coordinator: Pick<Coordinator, "candidates">;
   readonly self: string;
   /** Backs up the users, so that a restore does not undo a revocation. */
   readonly backUp: () => Promise<void>;
+  /** Records what a request may revoke, before it is applied. */
+  readonly followerCheck: (request: MetaRequest) => FollowerCheck | undefined;
 }
 
 /** Classifies a request. Returns `undefined` if it does not affect access. */
@@ -45,7 +51,7 @@ export function accessChangeOf({ name, body }: MetaRequest): AccessChange | unde
     case "grantRole":
       return { scope: "users", mayRevoke: body.revoke };
     case "grant":
-      // The first grant on a table closes it to all other users.
+      // Success also tells an application that every server accepts its grant.
       return body.table === ""
         ? { scope: "users", mayRevoke: body.revoke }
         : { scope: "tables", mayRevoke: true };
@@ -66,20 +72,25 @@ export function whenEnforced(
   host: BarrierHost,
   { scope, mayRevoke }: AccessChange,
   call: IncomingCall<never>,
+  checkFollowers?: FollowerCheck,
 ): IncomingCall<never> {
   const reply = async (response: never): Promise<void> => {
     const leftMs = (call.deadline - host.clock.now().mono) * WAIT_SHARE;
     const waitMs = Math.min(leftMs, mayRevoke ? WAIT_MS_MAX : ATTEMPT_MS);
-    const [silent] = await Promise.all([
+    const [silent, followers = []] = await Promise.all([
       syncAccess(host, scope, waitMs),
+      checkFollowers?.(Math.max(1, Math.floor(Math.min(leftMs / 2, FOLLOWER_MS)))),
       mayRevoke && host.backUp(),
     ]);
-    if (silent.length === 0 || !mayRevoke) return call.reply(response);
-    call.fail(
-      Err.OUTCOME_UNKNOWN,
-      `The change is stored, but ${listNames(silent)} may not enforce it yet; ` +
-        '"remote_command sync-access" responds with OK for each server that does',
-    );
+    const problems = [...followers];
+    if (silent.length > 0 && mayRevoke) {
+      problems.unshift(
+        `${listNames(silent)} may not enforce it yet; ` +
+          '"remote_command sync-access" responds with OK for each server that does',
+      );
+    }
+    if (problems.length === 0) return call.reply(response);
+    call.fail(Err.OUTCOME_UNKNOWN, `The change is stored, but ${problems.join("; and ")}`);
   };
   return {
     deadline: call.deadline,
@@ -91,7 +102,7 @@ export function whenEnforced(
 
 /** Makes all servers reload. Returns the replica servers that may be serving and have not confirmed it within `waitMs`. */
 export async function syncAccess(
-  { core, coordinator, client, clock, pause, self }: Omit<BarrierHost, "backUp">,
+  { core, coordinator, client, clock, pause, self }: Omit<BarrierHost, "backUp" | "followerCheck">,
   scope: AccessChange["scope"],
   waitMs: number = ATTEMPT_MS,
 ): Promise<string[]> {

@@ -47,10 +47,9 @@ export function registerHandlers(
         // Callers have no name where access is not controlled.
         const change = call.who?.name ? accessChangeOf(request) : undefined;
         if (change !== undefined) {
-          return driver.request(
-            request,
-            whenEnforced({ ...host, core: driver.core }, change, call),
-          );
+          const { core } = driver;
+          const check = host.followerCheck(request);
+          return driver.request(request, whenEnforced({ ...host, core }, change, call, check));
         }
         if (request.name !== "dropTable") return driver.request(request, call);
         const drop = () => driver.request(request, call);

@@ -23,7 +23,7 @@ import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
 import { MetaDriver, type OnNote } from "./meta_driver.ts";
 import { MetaRoster } from "./meta_roster.ts";
 import { type LeaderTask, LeaderTasks } from "./leader_tasks.ts";
-import { metadataTaskOf, type TaskSettings, tasksOf } from "./tasks.ts";
+import { followerChecksOf, metadataTaskOf, type TaskSettings, tasksOf } from "./tasks.ts";
 
 /** Requests that run when the server stops get so long to end. */
 const CLOSE_GRACE_MS = 500;
@@ -145,7 +145,7 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
     driver,
     about,
     allCommands,
-    { ...barrier, backUp },
+    { ...barrier, backUp, followerCheck: followerChecksOf(core, options.tasks) },
     fleet.questions.gateways,
   );
   const tasks = new LeaderTasks(host, [...features, ...fleet.tasks, metadata]);

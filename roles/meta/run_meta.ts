@@ -159,9 +159,9 @@ function serveApi(
 
 /** The way to other clusters, for tables that live there, too. */
 function openPeers(
-  { settings: { peers: { dir, plain } }, log, lifecycle, dialMap }: ServerProcess,
+  { settings: { peers: { dir }, security }, log, lifecycle, dialMap }: ServerProcess,
 ): PeerClusters {
-  const settings = { plain, dir: dir && absolutePath(dir) };
+  const settings = { plain: security.trustedNetwork, dir: dir && absolutePath(dir) };
   const peers = new PeerClusters({
     settings,
     node: "",

@@ -8,6 +8,7 @@ import { openStore, storeNames } from "../process/backup_stores.ts";
 import type { PeerClusters } from "../server/peer_clusters.ts";
 import type { ServerProcess } from "../server/server_process.ts";
 import { storesFileOf } from "../server/stored_config.ts";
+import type { BarrierHost } from "./access_barrier.ts";
 import { BackupMetrics, type BackupOptions, BackupTask } from "./backup/backup_task.ts";
 import type { MetadataHost } from "./backup/metadata_restore.ts";
 import { MetadataTask } from "./backup/metadata_task.ts";
@@ -18,6 +19,7 @@ import type { LeaderTask, TaskHost } from "./leader_tasks.ts";
 import { LoadTask } from "./loads/load_task.ts";
 import { PeerMetas, type Peers } from "./regions/peer_metas.ts";
 import { RegionTask } from "./regions/region_task.ts";
+import { followerCheck } from "./regions/revocations.ts";
 
 /** What tasks are told by the settings of the process. */
 export interface TaskSettings {
@@ -49,6 +51,14 @@ export function tasksOf(
     backup,
     ...peers === undefined ? [] : [new RegionTask(host, peers)],
   ];
+}
+
+/** How revocations are checked against other clusters. */
+export function followerChecksOf(
+  core: TaskHost["core"],
+  { peers }: TaskSettings = {},
+): BarrierHost["followerCheck"] {
+  return (request) => core.reign && peers && followerCheck(core.reign, peers, request);
 }
 
 /** The task that backs up what the core, the stored configuration and `tasks` keep. */

@@ -54,43 +54,20 @@ export function isLoopback(address: string): boolean {
   return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
 }
 
-/** What an operator must know about addresses that others can reach; one text per finding. */
-export function exposures(
-  { auth, tls }: SecurityOptions,
-  listen: string,
-  http: { readonly listen: string; readonly hasToken: boolean },
-): string[] {
-  const found: string[] = [];
-  const isPlain = tls === undefined || tls.isOptional === true;
-  if (!isLoopback(listen)) {
-    if (auth !== "required") {
-      found.push(
-        `Anyone who can reach ${listen} can read, change and destroy all data: set ` +
-          "--auth=required (see docs/SECURITY.md), or listen on 127.0.0.1",
-      );
-    }
-    if (isPlain) {
-      found.push(
-        `Traffic on ${listen} can be read and modified in transit: set --tls-cert, --tls-key and ` +
-          "--tls-ca, and no --tls-mode, unless the network is trusted",
-      );
-    }
-  }
-  if (http.listen !== "none" && !isLoopback(http.listen)) {
-    if (auth !== "required") {
-      found.push(
-        `Anyone who can reach HTTP at ${http.listen} can read settings, metrics, table and ` +
-          "server names: set --auth=required, or listen on 127.0.0.1 unless that is intended",
-      );
-    }
-    if ((http.hasToken || auth !== "off") && isPlain) {
-      found.push(
-        `Passwords and the admin token are sent to ${http.listen} unencrypted: set --tls-cert ` +
-          "and --tls-key",
-      );
-    }
-  }
-  return found;
+/**
+ * What other machines can do to a server without credentials; "" if nothing.
+ *
+ * @param setting The text of one of the server's settings, by its key; `undefined` if its role lacks it.
+ */
+export function exposure(setting: (key: string) => string | undefined): string {
+  const addresses = ["listen", "redis-listen", "http"].map((key) => setting(key) ?? "")
+    .filter((address) => address.includes(":") && !isLoopback(address));
+  const lacks = [
+    ...setting("auth") === "required" ? [] : ["authentication"],
+    ...setting("tls-cert") && setting("tls-mode") === "required" ? [] : ["TLS"],
+  ];
+  if (addresses.length === 0 || lacks.length === 0) return "";
+  return `Other machines can reach ${addresses.join(" and ")} without ${lacks.join(" or ")}`;
 }
 
 /** A warning if others on this machine can read a secret; "" if not, or if that cannot be told. */

@@ -4,7 +4,6 @@
 import type { Settings } from "../../src/config/settings.ts";
 import type { Host } from "../../src/redis/gateway/host.ts";
 import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
-import { isLoopback } from "../process/security.ts";
 
 /** Plain data: a shard may be in another thread. */
 export interface FrontSettings {
@@ -23,24 +22,11 @@ export interface FrontSettings {
   readonly spoolBytesMax: number;
 }
 
-/**
- * What a front at an address does, by the settings of its process.
- *
- * @throws {Error} If passwords could be read on the way.
- */
+/** What a front does, by the settings of its process. */
 export function frontSettings(
-  listen: string,
   { redisClients }: Settings,
-  { auth, tls }: SecurityOptions,
+  { auth }: SecurityOptions,
 ): FrontSettings {
-  const isPlain = tls === undefined || tls.isOptional === true;
-  const { redisPlainPasswords } = redisClients;
-  if (auth !== "off" && isPlain && !isLoopback(listen) && !redisPlainPasswords) {
-    throw new Error(
-      `Cannot accept passwords on ${listen}, where they can be read in transit: set --tls-cert ` +
-        "and --tls-key, or --redis-plain-passwords if the network is trusted",
-    );
-  }
   return {
     tables: redisClients.redisTables,
     timeoutMs: redisClients.redisTimeoutMs,

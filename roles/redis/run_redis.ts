@@ -53,7 +53,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const logger = log.logger("redis");
   const { time, clientClock } = followClusterTime(process);
   raiseEvaluationLimits("redis", settings);
-  const own = frontSettings(listen, settings, security);
+  const own = frontSettings(settings, security);
   const front = new Front(
     own,
     metrics.live.redis,

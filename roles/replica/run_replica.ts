@@ -14,7 +14,6 @@ import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { startReplica } from "./main_replica.ts";
 import { CURRENT_BOOT } from "../process/boot_id.ts";
 import { absolutePath } from "../process/paths.ts";
-import { frontSettings } from "../redis/front_settings.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { storesFileOf } from "../server/stored_config.ts";
 import { VERSION } from "../process/version.ts";
@@ -44,9 +43,6 @@ async function assemble(process: ServerProcess): Promise<string> {
       'Cannot read the boot id (it needs Linux and --allow-all): with fsync = "none", a crash of this process will count as a loss of its replicas',
     );
   }
-  const { redisListen } = settings.redisListener;
-  // What cannot be served is refused before anything is opened.
-  if (redisListen !== "") frontSettings(redisListen, settings, security);
   const replica = await startReplica({
     settings: completed(settings),
     security,

@@ -85,7 +85,7 @@ export class PeerClusters {
     const isEncrypted = this.#connections.get(name)?.isEncrypted ?? false;
     if (isEncrypted || this.#options.settings.plain || isLoopback(address)) return "";
     return `${address} is on another machine: put its cluster's CA certificate into ${name}.pem ` +
-      "in --peer-dir, or set --peer-plain";
+      "in --peer-dir, or set --trusted-network";
   }
 
   async close(): Promise<void> {

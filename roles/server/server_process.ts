@@ -21,7 +21,7 @@ import { type AuditSink, openAudit } from "./audit.ts";
 import { CertificateWatch } from "./certificate_watch.ts";
 import { readDialMap } from "./dial_map.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import { environmentWarnings, processEnvironment } from "../process/environment.ts";
+import { processEnvironment } from "../process/environment.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { awaitFreePort } from "./free_port.ts";
 import { type HttpOptions, type HttpSide, startHttp } from "./http/main_http.ts";
@@ -31,7 +31,7 @@ import { memoryLimit } from "./memory_limit.ts";
 import { watchMemoryPressure } from "../process/memory_pressure.ts";
 import { absolutePath } from "../process/paths.ts";
 import { runtimeEnvironment } from "../process/runtime_flags.ts";
-import { exposures, loadSecurity, looseMode } from "../process/security.ts";
+import { exposure, loadSecurity, looseMode } from "../process/security.ts";
 import { watchSuspends } from "../process/suspend_clock.ts";
 import { COMMIT } from "../process/commit.ts";
 import { VERSION } from "../process/version.ts";
@@ -86,6 +86,8 @@ export async function runServer(
     return 2;
   }
   const { settings } = loaded;
+  const live = new LiveSettings(role, settings);
+  if (refusesExposure(live)) return 2;
   const recentLines: string[] = [];
   let log: Log;
   try {
@@ -96,7 +98,6 @@ export async function runServer(
     return 1;
   }
   const logger = log.logger(role);
-  const live = new LiveSettings(role, settings);
   const lifecycle = new Lifecycle(logger, () => serverOf(role, live.settings).stopTimeoutMs);
   live.onChange(({ process: { logLevel } }) => log.setLevel(logLevel));
   const metrics = openMetrics();
@@ -108,7 +109,7 @@ export async function runServer(
     const certificates = await CertificateWatch.open(settings.security, output);
     const security = loadSecurity(settings, certificates?.book.material);
     const audit = openAudit(settings.security.auditFile, log.logger("audit"));
-    warnOfExposure(role, settings, security, warnings);
+    warnOfExposure(live, warnings);
     const book = new AccessBook(security.clusterSecret);
     const tls = certificates?.book;
     const http = await openHttp(role, log, {
@@ -140,7 +141,6 @@ async function checkSurroundings(
   settings: Settings,
   logger: Logger,
 ): Promise<void> {
-  for (const warning of environmentWarnings()) logger.warn(warning);
   if (Object.keys(runtimeEnvironment(role, processEnvironment())).length > 0) {
     logger.info("Running without the tuned runtime flags, which need Linux and --allow-all");
   }
@@ -165,17 +165,27 @@ function openMemoryBudget(role: ServerRole, settings: Settings, logger: Logger):
   logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
 }
 
-function warnOfExposure(
-  role: ServerRole,
-  settings: Settings,
-  security: SecurityOptions,
-  logger: Logger,
-): void {
-  const { http: listen, adminTokenFile } = settings.process;
-  const { clusterSecretFile, alternateSecretFile, tlsKey, kerberosKeytab } = settings.security;
-  const server = serverOf(role, settings);
-  const http = { listen, hasToken: adminTokenFile !== "" };
-  const found = exposures(security, server.listen, http);
+function exposureOf(live: LiveSettings): string {
+  return exposure((key) => live.list().find(({ name }) => name === key)?.value);
+}
+
+/** Prints the refusal if the server is exposed, and no setting says that this is intended. */
+function refusesExposure(live: LiveSettings): boolean {
+  const found = exposureOf(live);
+  if (found === "" || live.settings.security.trustedNetwork) return false;
+  console.error(`${found}, so the server does not start. Either:
+  - secure it with --auth=required, --cluster-secret-file, --tls-cert, --tls-key and --tls-ca, and no
+    --tls-mode=optional (docs/operate/security/tls.md; "pegasus init" sets all of this up), or
+  - if everyone on the network may have full access, set --trusted-network (PEGASUS_TRUSTED_NETWORK=true).`);
+  return true;
+}
+
+function warnOfExposure(live: LiveSettings, logger: Logger): void {
+  const { settings } = live;
+  const { security, process: { http: listen, adminTokenFile } } = settings;
+  const { clusterSecretFile, alternateSecretFile, tlsKey, kerberosKeytab } = security;
+  const exposed = exposureOf(live);
+  const found = [exposed && `${exposed} (--trusted-network)`];
   if (settings.process.httpTrustRemote && security.auth !== "required") {
     found.push(`Anyone who can reach HTTP at ${listen} is an administrator (--http-trust-remote)`);
   }

@@ -21,7 +21,8 @@ import { environment, type ShellIo, terminalIo } from "./io.ts";
 import { Runner, STATUS_FAILED, STATUS_OK, STATUS_USAGE } from "./runner.ts";
 import { commandBatches } from "./script_stream.ts";
 import { SyntaxProblem } from "./words.ts";
-import { environmentWarnings, processEnvironment } from "../process/environment.ts";
+import { environmentProblems } from "../../src/config/load.ts";
+import { processEnvironment } from "../process/environment.ts";
 import { readText, textOf } from "../process/saved_text.ts";
 import { findCommand } from "./commands/all.ts";
 
@@ -58,7 +59,7 @@ export async function runShell(
     io.out(`${USAGE}\n`);
     return STATUS_OK;
   }
-  for (const warning of environmentWarnings()) io.err(`${warning}\n`);
+  for (const text of environmentProblems(processEnvironment())) io.err(`Warning: ${text}\n`);
   let connections: Connections;
   try {
     const known = knownClusters(flags.clusters);

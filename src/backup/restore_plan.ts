@@ -5,12 +5,12 @@ import { toHex } from "../base/bytes.ts";
 import { counted } from "../base/format.ts";
 import { listNames } from "../base/name_list.ts";
 import {
+  markRevoked,
   namesOf,
   NOBODY_LISTED,
   RIGHT_ENVS,
   type RightEnv,
   type Starter,
-  tableRights,
 } from "../schema/access.ts";
 import type {
   BackupManifest,
@@ -515,8 +515,6 @@ export function restoredEnvs(
     if (left.length > 0) result.set(env, left.join(","));
     else result.delete(env);
   }
-  if (tableRights(before).restricted && !tableRights(result).restricted) {
-    result.set("replica_access_controller.allowed_users", NOBODY_LISTED);
-  }
+  markRevoked(before, result);
   return result;
 }

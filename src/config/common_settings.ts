@@ -108,11 +108,6 @@ export const PEERS = group("Peer clusters", BOTH, {
       "this cluster logs in with, and NAME.pem holds the peer's CA certificate. If empty, " +
       "no credentials are used",
   }),
-  plain: bool({
-    default: false,
-    doc: "Allow connections without TLS to peer clusters that have no NAME.pem, even on other " +
-      "machines",
-  }),
 }, "peer");
 
 /** How long a server may take to stop. @param then What follows for this kind of server. */

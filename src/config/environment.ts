@@ -1,5 +1,5 @@
 // Settings as environment variables: `prepare-timeout` is PEGASUS_PREPARE_TIMEOUT. One environment may serve several
-// roles, so a variable of another role is left alone. Variables that only look like settings must never break a start.
+// roles, so a variable of another role is left alone. So are those that Kubernetes and Docker inject.
 
 import { suggestion } from "./suggest.ts";
 
@@ -15,7 +15,8 @@ const OTHER_VARIABLES: readonly string[] = [
 ].map((name) => PREFIX + name);
 
 /** What Kubernetes and Docker links inject for a service named pegasus-*, and the prefix reserved for tests. */
-const INJECTED_NAME = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP|SCTP)(_|$)|^PEGASUS_TEST_/;
+const INJECTED_NAME =
+  /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP|SCTP)(_|$)|_ENV_|^PEGASUS_TEST_/;
 
 /** The variable of a setting or flag. */
 export function variableOf(key: string): string {
@@ -32,8 +33,9 @@ export function fromEnvironment(environment: Environment, key: string): string |
   return value === undefined || value === "" || isInjected(name, value) ? undefined : value;
 }
 
-/** Kubernetes sets PEGASUS_SHARD_PORT=tcp://10.0.0.1:80 for a service named pegasus-shard. */
+/** Kubernetes sets PEGASUS_SHARD_PORT=tcp://10.0.0.1:80 for a service named pegasus-shard, and a Docker link PEGASUS_NAME=/a/b. */
 function isInjected(name: string, value: string): boolean {
+  if (name.endsWith("_NAME")) return /^\/[\w.-]+\/[\w.-]+$/.test(value);
   return name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value);
 }
 
@@ -45,16 +47,18 @@ export function serverValue(environment: Environment, key: string): string | und
   return key === "clusters" && !value?.includes("=") ? undefined : value;
 }
 
-/** One warning for each PEGASUS_* variable that nothing reads. It never contains the value, which may be a secret. */
+/** One message for each PEGASUS_* variable that nothing reads. It never contains the value, which may be a secret. */
 export function unknownVariables(environment: Environment, keys: readonly string[]): string[] {
   const known = new Set([...keys.map(variableOf), ...OTHER_VARIABLES]);
   const suffixes = [...known].map((name) => name.slice(PREFIX.length));
   return Object.entries(environment)
     .filter(([name]) => name.startsWith(PREFIX) && !known.has(name) && !INJECTED_NAME.test(name))
-    .filter(([name, value = ""]) => !isInjected(name, value))
+    .filter(([name, value = ""]) => value !== "" && !isInjected(name, value))
     .map(([name]) => {
       // The common prefix would make every name look similar to every other.
       const hint = suggestion(name.slice(PREFIX.length).toUpperCase(), suffixes);
-      return `Unknown environment variable ${name} is ignored${hint.replace('"', `"${PREFIX}`)}`;
+      return `Unknown environment variable ${name}${
+        hint.replace('"', `"${PREFIX}`) || "; unset it, or see docs/reference/configuration.md"
+      }`;
     });
 }

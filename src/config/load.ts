@@ -6,12 +6,24 @@
 
 import { parse as parseToml, TomlError } from "smol-toml";
 import { messageOf } from "../base/errors.ts";
-import { type Environment, fromEnvironment, serverValue, variableOf } from "./environment.ts";
+import {
+  type Environment,
+  fromEnvironment,
+  serverValue,
+  unknownVariables,
+  variableOf,
+} from "./environment.ts";
 import { type AnySetting, path } from "./field.ts";
 import { readFlags } from "./flags.ts";
 import type { ServerRole } from "./group.ts";
 import { lookalikeHint } from "./lookalikes.ts";
-import { checkTogether, type Declared, declaredSettings, type Settings } from "./settings.ts";
+import {
+  checkTogether,
+  type Declared,
+  declaredSettings,
+  type Settings,
+  withAliases,
+} from "./settings.ts";
 import { suggestion } from "./suggest.ts";
 
 /** How loading ended. */
@@ -38,14 +50,14 @@ export function loadSettings(
   readFile: (path: string) => string,
   environment: Environment = {},
 ): Loaded {
-  const own = declaredSettings(role);
+  const own = withAliases(declaredSettings(role));
   const fields = new Map<string, AnySetting>([
     ["config", CONFIG_FLAG],
     ...own.map(({ key, field }) => [key, field] as const),
   ]);
   const flags = readFlags(fields, args);
   if (flags.help) return { kind: "help" };
-  const problems = [...flags.problems];
+  const problems = [...flags.problems, ...environmentProblems(environment)];
   for (const word of flags.words) {
     problems.push(`Unexpected argument "${word}": ${role} takes only flags, see --help`);
   }
@@ -61,6 +73,11 @@ export function loadSettings(
   const settings = values as unknown as Settings;
   if (problems.length === 0) problems.push(...checkTogether(settings, role));
   return problems.length > 0 ? { kind: "invalid", problems } : { kind: "settings", settings };
+}
+
+/** One message for each PEGASUS_* variable that nothing reads. */
+export function environmentProblems(environment: Environment): string[] {
+  return unknownVariables(environment, withAliases(declaredSettings()).map(({ key }) => key));
 }
 
 /** The tables and keys of a text in TOML. @throws {Error} With line and cause */

@@ -98,10 +98,6 @@ export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
     expected: "a user name",
     doc: "User for AUTH commands that give only a password",
   }),
-  redisPlainPasswords: bool({
-    default: false,
-    doc: "Accept passwords over unencrypted connections, even from other machines",
-  }),
   redisTestMode: bool({
     default: false,
     doc: "Return OK for every CONFIG SET, even for unsupported parameters; intended for " +

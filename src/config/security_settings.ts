@@ -2,7 +2,7 @@
 // and explains names. Secrets are named by files, never given: flags are seen by everybody on the
 // machine. docs/SECURITY.md.
 
-import { choice, path, text } from "./field.ts";
+import { bool, choice, path, text } from "./field.ts";
 import { EVERY, group, type ServerRole } from "./group.ts";
 
 /** See the file comment. */
@@ -11,6 +11,12 @@ export const SECURITY = group("Security", EVERY, {
     default: "off",
     doc: "Whether clients must authenticate; optional checks credentials but does not require " +
       "them, for use while authentication is rolled out",
+  }),
+  trustedNetwork: bool({
+    default: false,
+    doc: "Allow listening on addresses other than loopback without required authentication and " +
+      "TLS, and connecting to peer clusters without TLS (docs/SECURITY.md). peer-plain and " +
+      "redis-plain-passwords are other names for it",
   }),
   clusterSecretFile: path({
     default: "",

@@ -93,6 +93,17 @@ export function declaredSettings(role?: ServerRole): Declared[] {
   return all;
 }
 
+/** Other names under which flags, variables and files may give a setting. */
+const ALIASES = { "peer-plain": "trusted-network", "redis-plain-passwords": "trusted-network" };
+
+/** The same settings, preceded by their aliases. */
+export function withAliases(declared: readonly Declared[]): Declared[] {
+  const aliases = Object.entries(ALIASES).flatMap(([alias, name]) =>
+    declared.filter(({ key }) => key === name).map((one) => ({ ...one, key: alias }))
+  );
+  return [...aliases, ...declared];
+}
+
 const SHORT = { leaseMs: 2500, graceMs: 3000 } as const;
 /** The defaults of earlier builds, and of clusters whose other settings were chosen to fit them. */
 const LONG = { leaseMs: 5000, graceMs: 6000 } as const;

@@ -255,6 +255,9 @@ export const RIGHT_ENVS = {
 } as const;
 export type RightEnv = keyof typeof RIGHT_ENVS;
 
+/** The list of Apache Pegasus, which grants both read and write. */
+export const ALLOWED_ENV: RightEnv = "replica_access_controller.allowed_users";
+
 /** The variable behind a single right. */
 export const ENV_OF_RIGHT: Readonly<Record<RightName, RightEnv>> = {
   read: "replica_access_controller.read_users",
@@ -263,21 +266,13 @@ export const ENV_OF_RIGHT: Readonly<Record<RightName, RightEnv>> = {
   duplicate: "replica_access_controller.duplicate_users",
 };
 
-/** What no user has without being granted it, also where a table is open to every user. */
-const GRANTED = Right.ADMIN | Right.DUPLICATE;
+/** The bits of {@link Right} that a table grants to each user and role. Only administrators need no grant. */
+export type TableRights = ReadonlyMap<string, number>;
 
-/** Who may do what with a table. */
-export interface TableRights {
-  /** False: every user may read and write. */
-  readonly restricted: boolean;
-  /** Bits of {@link Right} by user. */
-  readonly users: ReadonlyMap<string, number>;
-}
+/** A table without grants. */
+export const NO_RIGHTS: TableRights = new Map();
 
-/** For administrators alone: a table of which nothing is known yet. */
-export const CLOSED_TABLE: TableRights = { restricted: true, users: new Map() };
-
-/** Stands alone in a list that gives the right to no user, and so closes the table to all users. */
+/** Stands alone in a list that gives the right to no user. */
 export const NOBODY_LISTED = "-";
 
 /** Names of a list with commas. */
@@ -287,24 +282,39 @@ export function namesOf(value: string | undefined): string[] {
 
 /** The rights that the variables of a table give. */
 export function tableRights(envs: ReadonlyMap<string, string>): TableRights {
-  const users = new Map<string, number>();
-  let restricted = false;
-  for (const [env, bits] of Object.entries(RIGHT_ENVS)) {
-    const names = namesOf(envs.get(env));
-    // A table with administrators of its own, or shipped to, is still open to everybody's reads and writes.
-    if (names.length > 0 && (bits & GRANTED) === 0) restricted = true;
-    for (const name of names) users.set(name, (users.get(name) ?? 0) | bits);
+  return rightsOfLists(envs, RIGHT_ENVS);
+}
+
+function rightsOfLists(
+  envs: ReadonlyMap<string, string>,
+  lists: Readonly<Record<string, number>>,
+): TableRights {
+  const rights = new Map<string, number>();
+  for (const [env, bits] of Object.entries(lists)) {
+    for (const name of namesOf(envs.get(env))) {
+      if (name !== NOBODY_LISTED) rights.set(name, (rights.get(name) ?? 0) | bits);
+    }
   }
-  return { restricted, users };
+  return rights;
+}
+
+/** Whether read or write has ever been granted on a table. The previous release lets every user into any other table. */
+export function hasDataGrants(envs: ReadonlyMap<string, string>): boolean {
+  return [ALLOWED_ENV, ENV_OF_RIGHT.read, ENV_OF_RIGHT.write]
+    .some((env) => namesOf(envs.get(env)).length > 0);
+}
+
+/** Records that the last grant is gone, so that neither a rolling upgrade nor a rollback undoes its revocation. */
+export function markRevoked(before: ReadonlyMap<string, string>, after: Map<string, string>): void {
+  if (hasDataGrants(before) && !hasDataGrants(after)) after.set(ALLOWED_ENV, NOBODY_LISTED);
 }
 
 /** Whether a caller has all of the rights `needed`, by itself or by its roles. Asked for every request: 20 ns. */
 export function mayUse(rights: TableRights, who: Principal, needed: number): boolean {
   if (who.rank >= Rank.ADMIN) return true;
-  if (!rights.restricted && (needed & GRANTED) === 0) return true;
-  let has = rights.users.get(who.name) ?? 0;
+  let has = rights.get(who.name) ?? 0;
   if ((has & needed) === needed) return true;
-  for (const role of who.roles ?? []) has |= rights.users.get(role) ?? 0;
+  for (const role of who.roles ?? []) has |= rights.get(role) ?? 0;
   return (has & needed) === needed;
 }
 
@@ -320,20 +330,12 @@ export const GUEST_ENVS: Readonly<Record<string, number>> = {
   "guests.write": Right.WRITE,
 };
 
-/** Appears in both lists if one of those tables is open to every user. */
-export const EVERY_GUEST = "*";
-
 /** Is added to the bits of {@link Right} that a request needs, if guests may send it. */
 export const OR_GUEST = 16;
 
 /** The permissions of a table's guests; `undefined` if the table is not shared. */
 export function guestRights(envs: ReadonlyMap<string, string>): TableRights | undefined {
-  if (!envs.has(SHARED_WITH_ENV)) return undefined;
-  const users = new Map<string, number>();
-  for (const [env, bit] of Object.entries(GUEST_ENVS)) {
-    for (const name of namesOf(envs.get(env))) users.set(name, (users.get(name) ?? 0) | bit);
-  }
-  return { restricted: !users.has(EVERY_GUEST), users };
+  return envs.has(SHARED_WITH_ENV) ? rightsOfLists(envs, GUEST_ENVS) : undefined;
 }
 
 /** A user who may do something with a table may know where it is. @returns Why this one may not */
@@ -342,7 +344,7 @@ export function strangerTo(
   envs: ReadonlyMap<string, string>,
   who: Principal,
 ): string | undefined {
-  const guests = guestRights(envs) ?? CLOSED_TABLE;
+  const guests = guestRights(envs) ?? NO_RIGHTS;
   if (mayUse(guests, who, Right.READ) || mayUse(guests, who, Right.WRITE)) return undefined;
   const rights = tableRights(envs);
   const some = [Right.READ, Right.WRITE, Right.DUPLICATE].some((right) =>

@@ -2,7 +2,7 @@
 // Invariant: the lists are derived whenever a table is described, and meta never stores them, so they follow every revocation.
 // docs/internals/redis-gateway.md, "Guests".
 
-import { EVERY_GUEST, GUEST_ENVS, namesOf, SHARED_WITH_ENV, tableRights } from "./access.ts";
+import { GUEST_ENVS, namesOf, SHARED_WITH_ENV, tableRights } from "./access.ts";
 import type { TableInfo } from "./types.ts";
 
 /** The description of a table with its current guests. @param find Looks up another table by name */
@@ -15,8 +15,8 @@ export function withGuests(
     .flatMap((other) => other?.status === "available" ? [tableRights(other.envs)] : []);
   const envs = new Map(info.envs);
   for (const [env, right] of Object.entries(GUEST_ENVS)) {
-    const names = others.flatMap(({ restricted, users }) =>
-      restricted ? [...users].flatMap(([name, bits]) => bits & right ? [name] : []) : [EVERY_GUEST]
+    const names = others.flatMap((rights) =>
+      [...rights].flatMap(([name, bits]) => bits & right ? [name] : [])
     );
     envs.set(env, [...new Set(names)].join(","));
   }

@@ -191,7 +191,7 @@ export const TABLE_SETTINGS: Readonly<Record<string, TableSetting>> = {
   ...Object.fromEntries(
     Object.keys(RIGHT_ENVS).map((env) => [env, {
       ...USERS,
-      doc: "[Permissions](../operate/security/authorization.md#open-and-closed-tables). " +
+      doc: "[Permissions](../operate/security/authorization.md#how-permissions-are-stored). " +
         "Change them with `grant` and `revoke`.",
     }]),
   ),

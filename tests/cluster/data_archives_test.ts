@@ -106,6 +106,7 @@ async function checkAccess({ cluster, expected }) {
 
 async function checkSubscription({ cluster, expected }) {
   const { name, position, changes } = expected.subscription;
+  await cluster.shell(ROOT, "grant writer read,write followed");
   await using client = connect(cluster, { user: "writer", password: PASSWORD });
   const table = client.table("followed");
   await table.set("new", "s", "v");
@@ -125,6 +126,7 @@ async function checkRedis({ cluster, client, expected }) {
   assert.equal(state, "done", detail);
   await cluster.shell(ROOT, "use redis", "check_redis_keys", "use redis_copy", "check_redis_keys");
   await Promise.all(["redis", "redis_copy"].map(async (table) => {
+    await client.admin.users.grant("writer", ["read", "write"], table);
     await using gateway = await cluster.startGateway(table);
     const redis = new Redis(gateway.address, { username: "writer", password: PASSWORD });
     using _ = { [Symbol.dispose]: () => redis.disconnect() };

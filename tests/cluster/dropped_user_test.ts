@@ -23,6 +23,9 @@ Deno.test("a program whose user was dropped hears UNAUTHENTICATED long before it
       openCluster({ meta: cluster.metas, timeoutMs: DEADLINE_MS, auth: { user, password } });
     await using root = open(CLUSTER_USER, SECRET);
     await root.admin.users.create("ada", { password: PASSWORD });
+    await root.admin.users.createRole("staff");
+    await root.admin.users.grantRole("staff", "ada");
+    await root.admin.users.grant("role:staff", ["read", "write"], "t");
     const programs = Array.from({ length: 6 }, () => open("ada", PASSWORD));
     try {
       let written = 0;

@@ -32,7 +32,10 @@ Deno.test("the commands of the backup page work on a onebox", async () => {
     await terminal.paste("deno task onebox start --detach --replicas 1");
     const paste = (block: string) => terminal.paste(block.replaceAll(".onebox", "box"));
     await paste('pegasus shell -e "use temp; set h s v"');
-    assert.match(await paste(blocks("Making a backup").join("")), /done .* temp.*nightly/s);
+    assert.match(
+      await paste(blocks("Making a backup").join("").replace("-b default", "-b local")),
+      /done .* temp.*nightly/s,
+    );
     assert.match(await paste(blocks("Backup repositories")[0]!), /can read "second".*local/s);
     await paste(blocks("Restoring")[0]!);
     assert.match(await paste('pegasus shell -e "use temp_restored; get h s"'), /"v"/);
@@ -60,7 +63,13 @@ Deno.test("the scripts export, import and restart a cluster", async () => {
     await shell("use carts; import page.jsonl");
     assert.match(await terminal.paste(`${scripts}/export_all.sh out`, env), /Exported 4 tables/);
     await shell("drop orders --yes; drop carts --yes; drop jobs --yes; use temp; set h s v");
-    assert.match(await terminal.paste(`${scripts}/import_all.sh out`, env), /Imported 4 tables/);
+    const imported = await terminal.paste(`${scripts}/import_all.sh out`, env);
+    assert.match(imported, /Imported 4 tables/);
+    assert(imported.includes(`To apply them: use orders; set_app_envs ${rights}\n`), imported);
+    assert.doesNotMatch(await shell("use orders; get_app_envs"), /read_users/);
+    await shell("drop orders --yes");
+    await terminal.paste("grep ^orders out/tables.txt > only; mv only out/tables.txt");
+    await terminal.paste(`${scripts}/import_all.sh --permissions out`, env);
     assert.match(await shell("use jobs; get_app_envs"), /redis.colocate +: bull:\*:,rq:\n/);
     assert.match(
       await shell("use carts; get_app_envs; top_rows largest"),

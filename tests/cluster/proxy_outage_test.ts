@@ -51,6 +51,7 @@ Deno.test("A proxy of two clusters that starts without a meta leader checks logi
     const app = { user: "app", password: "a long password" };
     await using root = open(cluster.metas, auth);
     await root.admin.users.create(app.user, { password: app.password });
+    await root.admin.users.grant(app.user, ["read", "write"], "t");
     await using direct = open(cluster.metas, app);
     await direct.table("t").incr("h", "n");
     await cluster.kill("m1");

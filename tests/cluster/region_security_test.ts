@@ -3,7 +3,13 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
-import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
+import {
+  type Cluster,
+  Err,
+  openCluster,
+  type StoreError,
+  type Table,
+} from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
@@ -101,10 +107,41 @@ async function begin(west: Side, east: Side): Promise<void> {
   await west.root.admin.users.create("app", { password: "of the program" });
   await west.root.admin.users.grant("app", ["read"], TABLE);
   const refused = async () => (await regions.share(TABLE, "east")).users;
-  assert.deepEqual(await refused(), [{ name: "app", there: "untold" }]);
+  assert.deepEqual(await refused(), [{ name: "app", there: "barred" }]);
   await east.root.admin.users.create("app", { password: "of the program" });
   await east.root.admin.users.grant("app", ["read"], TABLE);
   assert.deepEqual(await refused(), []);
+}
+
+/** West cannot change the permissions of east, so it says what remains there. */
+async function revoke(west: Side, east: Side): Promise<void> {
+  const [here, there] = [west.root.admin.users, east.root.admin.users];
+  const leaves = (change: Promise<void>, command: string) =>
+    assert.rejects(change, ({ code, message }) => {
+      assertNames(message, `pegasus shell --meta ${east.processes.metas} -e "${command}"`);
+      return code === Err.OUTCOME_UNKNOWN;
+    });
+  const isRevokedHere = () => assert.rejects(here.revoke("app", ["read"], TABLE), /not granted/);
+  await leaves(here.revoke("app", ["read"], TABLE), "revoke app read orders");
+  await isRevokedHere();
+  await here.grant("app", ["read"], TABLE);
+  await there.revoke("app", ["read"], TABLE);
+  await here.revoke("app", ["read"], TABLE);
+
+  for (const users of [here, there]) {
+    await users.createRole("staff");
+    await users.grantRole("staff", "app");
+    await users.grant("role:staff", ["read"], TABLE);
+  }
+  await leaves(here.revokeRole("staff", "app"), "revoke_role staff app");
+  const cleared = { delete: ["replica_access_controller.read_users"] };
+  await leaves(west.root.admin.updateEnvs(TABLE, cleared), "revoke role:staff read orders");
+
+  await east.processes.stop("m1");
+  await here.grant("app", ["read"], TABLE);
+  await leaves(here.revoke("app", ["read"], TABLE), "revoke app read orders");
+  await isRevokedHere();
+  await east.processes.start("m1");
 }
 
 async function story(west: Side, east: Side): Promise<void> {
@@ -117,6 +154,7 @@ async function story(west: Side, east: Side): Promise<void> {
   await west.root.admin.regions.add("east", 2, east.processes.metas);
   await begin(west, east);
   await arrives("before");
+  await revoke(west, east);
   const detail = async () => {
     const [dup] = await west.root.admin.regions.status(TABLE);
     return dup!.streams.map(({ state, detail }) => `${state} ${detail}`).join();

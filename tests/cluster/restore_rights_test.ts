@@ -118,9 +118,11 @@ async function story(cluster: TestCluster): Promise<void> {
   assert.equal(await codeOf(() => bob.table(former).get("h1", "s")), Err.ACL_DENY);
   assert.equal(await root.table("t").get("planted", "s"), undefined);
 
-  // The original is a table of its own now; a copy beside it has the rights of then, which is said.
+  // The original is a table of its own now; a copy beside it does not undo the revocation.
   const copy = await restore(root, { table: "t", target: "copy" });
-  assert.match(copy.access, /bob \(read, write\).*now grants fewer permissions to bob/);
+  assert.match(copy.access, /^ada \(read, write\), administrators may use it; bob had more/);
+  await becomes(Err.OK, () => ada.table("copy").get("h1", "s"));
+  assert.equal(await codeOf(() => bob.table("copy").get("h1", "s")), Err.ACL_DENY);
 
   await endsWithItsUser(root, open);
   await keepsName(cluster, root);

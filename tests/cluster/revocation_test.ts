@@ -30,7 +30,7 @@ Deno.test("every server enforces a revocation when it is acknowledged", async ()
       const writes = KEYS.map((key) => table.set(key, "s", "v").then(() => Err.OK, (e) => e.code));
       assert.deepEqual(await Promise.all(writes), KEYS.map(() => code));
     };
-    await expect(Err.OK);
+    await expect(Err.ACL_DENY);
     await users.grant("role:staff", ["write"], "t");
     await expect(Err.ACL_DENY);
     await users.grant("ada", ["read", "write"], "t");

@@ -69,8 +69,9 @@ async function checkUsers(cluster: TestCluster, ca: string): Promise<void> {
   await using ada = open(cluster, ca, "ada", PASSWORD);
   await using eve = open(cluster, ca, "eve", PASSWORD);
   const [hers, others] = [ada.table("closed"), eve.table("closed")];
-  // Open to every user until one is granted something.
-  await hers.set("h", "s", "v");
+  await root.table("closed").set("h", "s", "v");
+  assert.equal(await codeOf(hers.get("h", "s")), Err.ACL_DENY, "a table without a grant");
+  assert.equal(await codeOf(hers.set("h", "s", "w")), Err.ACL_DENY);
   assert.equal(await codeOf(ada.admin.createTable("mine")), Err.ACL_DENY);
   assert.equal(await codeOf(ada.admin.dropTable("closed")), Err.ACL_DENY);
   assert.equal(await codeOf(ada.admin.users.list()), Err.ACL_DENY);

@@ -153,7 +153,10 @@ Deno.test(
       const dial = clientDialSecurity(auth, { ca, cert: "", key: "" });
       await withCluster({ replicas: 3, settings, dial }, async (cluster) => {
         await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
-        await root.admin.createTable("t", { partitionCount: 4 });
+        await root.admin.createTable("t", {
+          partitionCount: 4,
+          envs: { "replica_access_controller.allowed_users": "ada,eve" },
+        });
         const open = async (name: string) => {
           const [cert, key] = Object.values(await make(name)).map((path) =>
             Deno.readTextFileSync(path)

@@ -99,7 +99,9 @@ Deno.test(
     };
     const dial = clientDialSecurity({ user: CLUSTER_USER, password: SECRET }, undefined);
     await withCluster({ settings, dial }, async (cluster) => {
-      await cluster.createTable("t", 4, 3);
+      const envs = new Map([["replica_access_controller.allowed_users", "ada,bob.ops,job"]]);
+      await cluster.probe.createTable("t", 4, 3, envs);
+      await cluster.waitForTable("t", 3);
       await checkShell(cluster, people);
       await checkRenewal(cluster, people);
       await using guest = openCluster({ meta: cluster.metas });

@@ -70,7 +70,9 @@ Deno.test(
   "operations: addresses, labels, and meta's state moved into ZooKeeper",
   needs("zookeeper"),
   async () => {
-    const [meta, replica] = at(blocksOf("docs/reference/deployment.md", "Addresses")[0]!, {})
+    const [meta, replica] = at(blocksOf("docs/reference/deployment.md", "Addresses")[0]!, {
+      "--config /etc/pegasus/pegasus.toml": "--trusted-network",
+    })
       .split("\n").reverse();
     const [labels] = blocksOf("docs/operate/scaling.md", "Racks, zones, hosts");
     const [move] = blocksOf(RECOVERY, "Moving the metadata store");
@@ -83,7 +85,11 @@ Deno.test(
       const common = { "10.0.0.1:34601": metaAddress };
       const ports = { "34801": `${replicaPort}`, "db1.example.com": "localhost" };
       await terminal.serve(`${at(replica!, { ...common, ...ports })} ${prod}`);
-      const second = at(labels!, { ...common, "10.0.1.5:34801": "127.0.0.1:0" });
+      const second = at(labels!, {
+        ...common,
+        "10.0.1.5:34801": "127.0.0.1:0",
+        "--config /etc/pegasus/pegasus.toml": "",
+      });
       await terminal.serve(`${second} ${prod} --data-dir second`);
       const shell = (address: string, commands: string) =>
         terminal.paste(`pegasus shell --meta ${address} -e "${commands}"`);

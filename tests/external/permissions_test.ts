@@ -59,7 +59,7 @@ async function people(cluster: SecuredCluster): Promise<void> {
   for (const name of ["copier", "placed", "revoked", "dropped", "remade"]) await put(name);
   await grant("copier", "duplicate");
   await grant("placed", "admin");
-  for (const place of ["store:store", "cluster:cluster", "name:newName"]) {
+  for (const place of ["store:store", "cluster:cluster", "name:newName", "staff"]) {
     await must(GrantRole, { role: place, user: "placed", revoke: false });
   }
   for (const name of ["revoked", "dropped", "remade"]) {
@@ -74,7 +74,7 @@ async function people(cluster: SecuredCluster): Promise<void> {
   });
   // Servers hear of all users at once, and of the table's rights later.
   const isKnown = async () =>
-    await cluster.ask("remade", replica, Get, get("open")) === "OK" &&
+    await cluster.ask("remade", replica, Get, get("shared")) === "ACL_DENY" &&
     await cluster.ask("placed", replica, Get, get("closed")) === "OK" &&
     await cluster.ask("revoked", replica, Get, get("closed")) === "ACL_DENY";
   await waitFor("the replica server knows the users", isKnown);
@@ -190,7 +190,7 @@ async function walkHttp(api: ServedApi): Promise<void> {
     // Replica servers are asked in the name of the cluster.
     for (const one of judged) walk.judge(one.who || caller, one);
   }
-  for (const { path, body } of operationsOn("open")) {
+  for (const { path, body } of operationsOn("shared")) {
     assert.equal((await ask(path, {}, body)).status, 401, path);
   }
   assert.equal((await ask("/ls", basic("dropped"), {})).status, 401);
@@ -202,7 +202,7 @@ async function walkRedis(cluster: SecuredCluster): Promise<void> {
   const walk = new Walk("Redis", cluster);
   const lines = redisLines();
   await Promise.all([...KNOWN, "admin"].map(async (caller) => {
-    for (const [address, table] of [[all, "closed"], [all, "open"], [node, "closed"]] as const) {
+    for (const [address, table] of [[all, "closed"], [all, "shared"], [node, "closed"]] as const) {
       for (const [line, reply] of await sayAll(address, caller, table, lines)) {
         // The front has asked no table.
         if (reply.startsWith("-CROSSSLOT")) continue;
@@ -212,7 +212,7 @@ async function walkRedis(cluster: SecuredCluster): Promise<void> {
     }
   }));
   for (const line of lines.values()) {
-    if (asRequest(line, "open") === undefined) continue;
+    if (asRequest(line, "shared") === undefined) continue;
     using stranger = await RawClient.connect(all);
     assert.match(await stranger.say(line), /^-(NOAUTH|ERR Protocol error: unauthenticated)/);
   }
@@ -298,7 +298,7 @@ async function changeAll({ cluster, cluster: { addresses, audited } }: ServedApi
   ) {
     for (const rpc of [...RPC_BY_CODE.values()].filter(({ audited }) => audited)) {
       const changes = rpc.request.examples!("").filter((one) => rpc.changes?.(one) !== false);
-      const request = about("open", rpc, changes[0]);
+      const request = about("shared", rpc, changes[0]);
       for (const address of Object.values(addresses)) {
         const before = audited.length;
         const outcome = await cluster.ask("admin", address, rpc, request, client);

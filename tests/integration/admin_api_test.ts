@@ -1,7 +1,7 @@
 // Operations over HTTP: who may ask, what is asked back, what is done once, and what long work answers.
 
 import assert from "node:assert/strict";
-import { PutUser } from "../../src/schema/messages/access_rpc.ts";
+import { GrantRole, PutUser } from "../../src/schema/messages/access_rpc.ts";
 import { makeVerifier } from "../../src/rpc/identity/scram.ts";
 import { SecuredCluster } from "../unit/roles/secured_cluster.ts";
 import { basic, TOKEN, withApi } from "../unit/roles/meta/admin/served_api.ts";
@@ -9,7 +9,7 @@ import { waitFor } from "../support/wait.ts";
 import { assertNames } from "../support/errors.ts";
 
 const admin = basic("admin");
-const row = { table: "open", hash_key: "h", sort_key: "s" };
+const row = { table: "shared", hash_key: "h", sort_key: "s" };
 
 Deno.test("An operation is done for its caller, and the audit names them", async () => {
   await withApi(async ({ ask, cluster }) => {
@@ -39,9 +39,9 @@ Deno.test("Rows come and go as bytes, and a missing one is an answer", async () 
   await withApi(async ({ ask }) => {
     const value = { base64: "AP8=" };
     assert.equal((await ask("/set", admin, { ...row, value, ttl: 60 })).body.result, "OK");
-    const address = "table=open&hash_key=h&sort_key=s";
+    const address = "table=shared&hash_key=h&sort_key=s";
     assert.deepEqual((await ask(`/get?${address}`, admin)).body.result, value);
-    const { rows, next } = (await ask("/rows?table=open", admin)).body.result;
+    const { rows, next } = (await ask("/rows?table=shared", admin)).body.result;
     assert.equal(next, null);
     assert.deepEqual([rows.length, rows[0].bytes, rows[0].value], [1, 2, value]);
     await ask("/del", admin, row);
@@ -52,8 +52,8 @@ Deno.test("Rows come and go as bytes, and a missing one is an answer", async () 
     assert.equal((await ask("/set", admin, { ...row, value: large })).body.result, "OK");
     assert.equal((await ask(`/get?${address}`, admin)).body.result, large);
     const file = '{"hash_key":"i","sort_key":"1","value":"one"}\n{"hash_key":"i","value":"two"}\n';
-    assert.equal((await ask("/import", admin, { table: "open", rows: file })).body.ok, true);
-    const csv = await ask("/export", admin, { table: "open", format: "csv" });
+    assert.equal((await ask("/import", admin, { table: "shared", rows: file })).body.ok, true);
+    const csv = await ask("/export", admin, { table: "shared", format: "csv" });
     assert.match(csv.body.result, /^hash_key_base64,.*,hash_key,sort_key,value,/);
     assert.match(csv.body.result, /,i,1,one,/);
   });
@@ -68,11 +68,11 @@ Deno.test("Numbers keep the digits that they were sent with", async () => {
         body,
       });
     for (const key of ["248480010225057793", "248480010225057794", "-0.10"]) {
-      const body = `{"table":"open","hash_key":${key},"sort_key":7,"value":${key},"ttl":6e1}`;
+      const body = `{"table":"shared","hash_key":${key},"sort_key":7,"value":${key},"ttl":6e1}`;
       assert.equal((await post("/set", body)).body.result, "OK");
     }
     for (const key of ["248480010225057793", "248480010225057794", "-0.10"]) {
-      const { body } = await ask(`/get?table=open&hash_key=${key}&sort_key=7`, admin);
+      const { body } = await ask(`/get?table=shared&hash_key=${key}&sort_key=7`, admin);
       assert.equal(body.result, key);
     }
   });
@@ -92,9 +92,9 @@ Deno.test("A body is read however it is sent, and refused quickly if it cannot b
         ),
       });
     const value = "y".repeat(200_000);
-    const begin = '{"table":"open","hash_key":"h","sort_key":"s","value":"';
+    const begin = '{"table":"shared","hash_key":"h","sort_key":"s","value":"';
     assert.equal((await post([begin, value, value, '"}'])).body.result, "OK");
-    const { body } = await ask("/get?table=open&hash_key=h&sort_key=s", admin);
+    const { body } = await ask("/get?table=shared&hash_key=h&sort_key=s", admin);
     assert.equal(body.result, value + value);
     const deep = await post(["[".repeat(5_000_000), "]".repeat(5_000_000)]);
     assert.equal(deep.status, 400);
@@ -108,12 +108,12 @@ Deno.test("A body is read however it is sent, and refused quickly if it cannot b
 
 Deno.test("What destroys something is asked about first", async () => {
   await withApi(async ({ ask }) => {
-    const asked = await ask("/drop", admin, { name: "open" });
+    const asked = await ask("/drop", admin, { name: "shared" });
     assert.equal(asked.status, 428);
-    assert.deepEqual(asked.body.error.question, 'Drop table "open"?');
-    assert.equal((await ask("/app?name=open", admin)).status, 200);
-    assert.equal((await ask("/drop", admin, { name: "open", yes: true })).status, 200);
-    assert.equal((await ask("/app?name=open", admin)).status, 404);
+    assert.deepEqual(asked.body.error.question, 'Drop table "shared"?');
+    assert.equal((await ask("/app?name=shared", admin)).status, 200);
+    assert.equal((await ask("/drop", admin, { name: "shared", yes: true })).status, 200);
+    assert.equal((await ask("/app?name=shared", admin)).status, 404);
   });
 });
 
@@ -132,7 +132,7 @@ Deno.test("With a key of the caller's a change is made once, however often it is
     assert.equal((await ask("/incr", admin, row)).body.result, 3);
     // The cluster is asked before it begins, and the others come meanwhile.
     const together = { authorization: `Bearer ${TOKEN}`, "idempotency-key": "together" };
-    const clear = { table: "open", prefix: "replica" };
+    const clear = { table: "shared", prefix: "replica" };
     await Promise.all(Array.from({ length: 20 }, () => ask("/clear_app_envs", together, clear)));
     const done = cluster.audited.filter((line) => line.endsWith(" update_table_envs OK"));
     assert.equal(done.length, 1, cluster.audited.join(", "));
@@ -141,28 +141,28 @@ Deno.test("With a key of the caller's a change is made once, however often it is
 
 Deno.test("With If-Match a change that comes late, or again, leaves a table that is not as it was", async () => {
   await withApi(async ({ ask }) => {
-    const seen = async (path = "/app?name=open") => {
+    const seen = async (path = "/app?name=shared") => {
       return { ...admin, "if-match": (await ask(path, admin)).headers.get("etag")! };
     };
     const set = (headers: Record<string, string>, value: string) => {
       return ask("/set_app_envs", headers, {
-        table: "open",
+        table: "shared",
         keys_and_values: ["default_ttl", value],
       });
     };
     const first = await seen();
     assert.match(first["if-match"], /^"\d+\.\d+"$/);
     assert.equal((await set(first, "5")).status, 200);
-    assert.equal((await set(await seen("/get_app_envs?table=open"), "9")).status, 200);
+    assert.equal((await set(await seen("/get_app_envs?table=shared"), "9")).status, 200);
     const late = await set(first, "5");
     assert.deepEqual([late.status, late.body.error.code], [412, "CHANGED"]);
     assert.equal(late.body.error.outcome, "not done");
     const drop = (headers: Record<string, string>) => {
-      return ask("/drop", headers, { name: "open", yes: true });
+      return ask("/drop", headers, { name: "shared", yes: true });
     };
     const before = await seen();
     assert.equal((await drop(before)).status, 200);
-    assert.equal((await ask("/create", admin, { name: "open", replica_count: 1 })).status, 200);
+    assert.equal((await ask("/create", admin, { name: "shared", replica_count: 1 })).status, 200);
     assert.equal((await drop(before)).status, 412);
     assert.equal((await ask("/set", before, { ...row, value: "v" })).status, 412);
     assert.equal((await ask("/set", await seen(), { ...row, value: "v" })).status, 200);
@@ -176,7 +176,7 @@ Deno.test("With If-Match a change that comes late, or again, leaves a table that
 Deno.test("Who does not wait for the end is told where to ask, and so are administrators", async () => {
   await withApi(async ({ ask, send }) => {
     const now = { ...basic("owner"), prefer: "wait=0" };
-    const begun = await ask("/top_rows?table=open&order=largest", now);
+    const begun = await ask("/top_rows?table=shared&order=largest", now);
     assert.equal(begun.status, 202);
     assert.equal(begun.body.state, "running");
     const place = begun.headers.get("location")!.replace("/api/v1", "");
@@ -286,7 +286,7 @@ Deno.test("Rows are copied to a cluster that is known, as the user that this one
     await withApi(
       async ({ ask }) => {
         await ask("/set", admin, { ...row, value: "v" });
-        const copy = { table: "open", target_cluster: "east" };
+        const copy = { table: "shared", target_cluster: "east" };
         const unknown = await ask("/copy_data", admin, copy);
         assert.deepEqual([unknown.status, unknown.body.error.code], [404, "OBJECT_NOT_FOUND"]);
         const { meta } = east.addresses;
@@ -301,6 +301,9 @@ Deno.test("Rows are copied to a cluster that is known, as the user that this one
         const verifier = makeVerifier("password of west", new Uint8Array(16), 4096);
         const user = { name: "dup_west", action: "create" as const, admin: false, verifier };
         assert.equal(await east.ask("server", meta, PutUser, user), "OK");
+        assert.equal((await ask("/copy_data", admin, copy)).body.error.code, "ACL_DENY");
+        const member = { role: "staff", user: "dup_west", revoke: false };
+        assert.equal(await east.ask("server", meta, GrantRole, member), "OK");
         assert.equal((await ask("/copy_data", basic("owner"), copy)).status, 403);
         // Its replica server hears of the user a little later.
         const isCopied = async () => (await ask("/copy_data", admin, copy)).body.result?.rows === 1;
@@ -339,9 +342,14 @@ Deno.test("Operations answer what the description says", async () => {
   await withApi(async ({ ask }) => {
     await ask("/set", admin, { ...row, value: "v", ttl: 60 });
     const [{ address }] = (await ask("/nodes", admin)).body.result;
-    const key = "table=open&hash_key=h&sort_key=s";
+    const key = "table=shared&hash_key=h&sort_key=s";
     const questions = [
-      ...["get_meta_level", "ls?detailed", "app?name=open&detailed", "get_replica_count?name=open"],
+      ...[
+        "get_meta_level",
+        "ls?detailed",
+        "app?name=shared&detailed",
+        "get_replica_count?name=shared",
+      ],
       ...[
         "list_users",
         "list_roles",
@@ -351,10 +359,10 @@ Deno.test("Operations answer what the description says", async () => {
         "disk_replica",
       ],
       ...[`shards?node=${address}`, `may_stop?node=${address}`, `hash?${key}`, `exist?${key}`],
-      ...[`ttl?${key}`, `get?${key}`, "count?table=open&hash_key=h", "rows?table=open"],
-      ...["multi_get_range?table=open&hash_key=h", "hash_scan?table=open&hash_key=h"],
-      ...["full_scan?table=open", "query_partition_split?table=open", "app_disk?name=open"],
-      ...["disk_usage?table=open", "log_holders", "subscriptions?table=open"],
+      ...[`ttl?${key}`, `get?${key}`, "count?table=shared&hash_key=h", "rows?table=shared"],
+      ...["multi_get_range?table=shared&hash_key=h", "hash_scan?table=shared&hash_key=h"],
+      ...["full_scan?table=shared", "query_partition_split?table=shared", "app_disk?name=shared"],
+      ...["disk_usage?table=shared", "log_holders", "subscriptions?table=shared"],
     ];
     for (const question of questions) {
       const { status, body } = await ask(`/${question}`, admin);
@@ -366,15 +374,19 @@ Deno.test("Operations answer what the description says", async () => {
       set_value: "w",
       return_check_value: true,
     };
-    const checked = await ask("/check_and_set", admin, { table: "open", hash_key: "h", ...check });
+    const checked = await ask("/check_and_set", admin, {
+      table: "shared",
+      hash_key: "h",
+      ...check,
+    });
     assert.deepEqual(checked.body.result, { passed: true, check_value: "v" });
   });
 });
 
 Deno.test("Rows of several tables change and are read together, for those who may read and write all of them", async () => {
   await withApi(async ({ ask }) => {
-    const changes = ["set open a s 1", "incr closed b s 2"];
-    const rows = ["open a s", "closed b s", "open none s"];
+    const changes = ["set shared a s 1", "incr closed b s 2"];
+    const rows = ["shared a s", "closed b s", "shared none s"];
     for (const name of ["plain", "reader", "writer"]) {
       const refused = await ask("/transact", basic(name), { changes });
       assert.deepEqual([refused.status, refused.body.error.code], [403, "ACL_DENY"], name);
@@ -389,10 +401,10 @@ Deno.test("Rows of several tables change and are read together, for those who ma
     const address = rows.map((one) => `rows=${encodeURIComponent(one)}`).join("&");
     assert.deepEqual((await ask(`/get_together?${address}`, admin)).body.result, ["1", "2", null]);
     assert.equal((await ask("/get_together", basic("writer"), { rows })).status, 403);
-    const checked = { changes: ["check open a s not_exist", "del closed b s"] };
+    const checked = { changes: ["check shared a s not_exist", "del closed b s"] };
     const { status, body } = await ask("/transact", admin, checked);
     assert.deepEqual([status, body.error.code, body.error.outcome], [409, "CONFLICT", "not done"]);
-    const odd = await ask("/transact", admin, { changes: ["move open a s"] });
+    const odd = await ask("/transact", admin, { changes: ["move shared a s"] });
     assert.equal(odd.status, 400);
     assert.match(odd.body.error.message, /matches none of these/);
   });

@@ -10,14 +10,13 @@ import {
   QueryDup,
   SwitchDup,
 } from "../../src/schema/messages/regions_rpc.ts";
-import { DropTable, QueryConfig, UpdateTableEnvs } from "../../src/schema/messages/meta_rpc.ts";
+import { DropTable, QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { dupEnv } from "../../src/schema/dup_records.ts";
 import { indexOf } from "../../src/base/ids.ts";
 import { type Region, withRegions } from "../unit/roles/meta/regions/region.ts";
 import { waitFor } from "../support/wait.ts";
 import { coded } from "../support/errors.ts";
 
-const READERS = "replica_access_controller.read_users";
 const ADD = {
   ...{ table: "t", cluster: "east", remoteTable: "", remoteReplicas: 0, remotePartitions: 6 },
   ...{ peer: false, noCopy: false, thrift: "no" as const },
@@ -37,13 +36,6 @@ async function begin(west: Region, east: Region): Promise<void> {
   await introduce(west, east);
   await west.ask(AddDup, ADD);
 }
-
-/** Lets all users use table "t", or only one of them. */
-const letIn = (region: Region, who: "all" | "shop") =>
-  region.ask(UpdateTableEnvs, {
-    ...{ table: "t", action: who === "all" ? "delete" : "set", keys: [READERS] },
-    set: new Map(who === "all" ? [] : [[READERS, who]]),
-  });
 
 const switchTo = (region: Region, cluster: string, force = false) =>
   region.ask(SwitchDup, { table: "t", cluster, force });
@@ -135,23 +127,6 @@ Deno.test("A table with rows of its own is no target, unless the operator says t
     assert.equal((await east.shared("t"))!.role, undefined, "its clients go on writing");
     await west.ask(AddDup, { ...ADD, noCopy: true });
     assert.equal(await east.isMaster("t"), false);
-  });
-});
-
-Deno.test("A copy is not open where its table is closed", async () => {
-  await withRegions(async (west, east) => {
-    await introduce(west, east);
-    await east.createTable("t", 4);
-    const refusal = (how = {}) =>
-      west.ask(AddDup, { ...ADD, ...how }).then(() => "", ({ message }: Error) => message);
-    await letIn(east, "all");
-    assert.match(await refusal(), /"t" is open to every user of east.* grant USER read,write t$/);
-    await letIn(east, "shop");
-    await letIn(west, "all");
-    assert.match(await refusal({ peer: true }), /"t" is open to every user of west/);
-    assert.equal((await east.shared("t"))!.role, undefined, "nothing has begun");
-    // A follower sends no rows.
-    await waitFor("it is taken", async () => (await refusal()) === "");
   });
 });
 

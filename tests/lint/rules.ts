@@ -38,7 +38,6 @@ const SERVERS: readonly string[] = ["roles/meta/", "roles/replica/"];
 // Other files of the servers that name a feature all the same, each with its reason. No new one is added.
 const NAMING_FEATURES: Readonly<Record<string, string>> = {
   "roles/replica/services.ts": "the list of a shard's features",
-  "roles/replica/run_replica.ts": "refuses passwords in the clear before anything is opened",
   "roles/replica/services/space/orphan_members.ts":
     "members of Redis' collections go when these have ended",
   "roles/meta/tasks.ts": "the list of what meta's leader does beside its core",

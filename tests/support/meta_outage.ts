@@ -22,7 +22,7 @@ const SERVICE = "pegasus/db.test";
 const TIMEOUT_MS = 20_000;
 /** Only ada and bob may use these. "late" is first used during the outage. */
 const CLOSED = ["t", "late", "r", "thrift"];
-const TABLES = [...CLOSED, "open"];
+const TABLES = [...CLOSED, "eves"];
 
 export interface OutageOptions extends Pick<ClusterOptions, "settings" | "coordinator"> {
   /** The outage lasts at least so long after all leases from meta have expired. */
@@ -219,6 +219,7 @@ async function createUsersAndTables(cluster: TestCluster, root: Cluster): Promis
   for (const table of CLOSED) {
     for (const user of ["ada", "bob"]) await root.admin.users.grant(user, ["read", "write"], table);
   }
+  await root.admin.users.grant("eve", ["read"], "eves");
 }
 
 /** A new user logs in at a running gateway, an unused embedded one, and one that starts during the outage. */
@@ -248,7 +249,7 @@ async function story({ cluster, ca, flags, centre }: Stage, options: OutageOptio
   await using gateway = await new Front(cluster, flags).start();
   await using ada = open("ada");
   await using eve = open("eve", PASSWORD, { servers: [cluster.addressOf("r1")] });
-  await eve.table("open").get("h", "s");
+  await eve.table("eves").get("h", "s");
   await waitForSuccess(
     "the servers know the permissions",
     () => ada.table("t").get("h", "s").then(() => true),
@@ -278,7 +279,7 @@ async function story({ cluster, ca, flags, centre }: Stage, options: OutageOptio
     assert.equal(await bob.table("late", { codec: "text" }).get("h", "s"), "v");
     await useNewGateways({ cluster, ca, flags, centre }, gateway.address);
     assert.equal(await eve.servers.find({ table: "late", tableId: 0 }), undefined);
-    assert.equal((await eve.servers.find({ table: "open", tableId: 0 }))?.partitions.length, 4);
+    assert.equal((await eve.servers.find({ table: "eves", tableId: 0 }))?.partitions.length, 4);
     await using impatient = open(CLUSTER_USER, SECRET, { timeoutMs: 300 });
     await assert.rejects(impatient.admin.listTables(), /meta servers/);
     if (thrift !== undefined) {

@@ -353,24 +353,15 @@ export class RestoreTask implements LeaderTask {
       whyKept: (name) => whyKept(reign, name),
       accessTo: ({ record, tables }) => {
         const envs = reign.cluster.byName(record.target)?.info.envs;
-        return envs === undefined ? "" : this.#accessTo(record, tables[0], envs);
+        return envs === undefined ? "" : this.#accessTo(tables[0], envs);
       },
     };
   }
 
   /** Users who get into a table with these variables, as text; "" = the cluster has no users. */
-  #accessTo(
-    { target, cluster }: RestoreRecord,
-    then: BackupTable | undefined,
-    envs: ReadonlyMap<string, string>,
-  ): string {
-    const { core } = this.#host;
-    const { users, cluster: { tables } } = core.reign!;
-    if (then === undefined || users.byName.size === 0) return "";
-    const now = cluster === core.cluster ? tables.get(then.id)?.info : undefined;
-    const isSource = now?.status === "available" && isSameTable(then.createdAt, now.createdAt);
-    const source = isSource && then.name !== target ? now : undefined;
-    return accessText({ envs, then, source, madeAt: (user) => this.#cluster.madeAt(user) });
+  #accessTo(then: BackupTable | undefined, envs: ReadonlyMap<string, string>): string {
+    if (then === undefined || this.#host.core.reign!.users.byName.size === 0) return "";
+    return accessText({ envs, then, madeAt: (user) => this.#cluster.madeAt(user) });
   }
 
   /** Why a restored table cannot take a name, or the place of the table that has it. */
@@ -479,12 +470,12 @@ export class RestoreTask implements LeaderTask {
     const by = starterOf(who);
     const plan = cut === undefined ? planned : withCut(planned, cut);
     const record = {
-      ...this.#withAccess(plan, source),
+      ...plan,
       ...by && { by },
       ...lostTables && { isOfLostCluster: true },
       ...excluded && { excluded },
     };
-    return newRun(record, source, mono, false);
+    return newRun(this.#withAccess(record, source), source, mono, false);
   }
 
   /** Stores new restores, all or none, and pins their backups. */
@@ -524,7 +515,7 @@ export class RestoreTask implements LeaderTask {
   #withAccess(record: RestoreRecord, source: RestoreSource): RestoreRecord {
     const [then] = tablesOf(source, record.tables);
     if (record.work !== "restore" || then === undefined) return record;
-    return { ...record, access: this.#accessTo(record, then, this.#envsOf(record, then)) };
+    return { ...record, access: this.#accessTo(then, this.#envsOf(record, then)) };
   }
 
   /** Servers hear of the rights while the name is free: the users' first requests to the new table would be denied. */
@@ -538,11 +529,21 @@ export class RestoreTask implements LeaderTask {
   }
 
   /** The variables with which a table gets its name. */
-  #envsOf({ replace, former, target }: RestoreRecord, then: BackupTable): Map<string, string> {
-    const { cluster } = this.#host.core.reign!;
+  #envsOf(record: RestoreRecord, then: BackupTable): Map<string, string> {
+    const { replace, former, target } = record;
+    const { core } = this.#host;
+    const { cluster } = core.reign!;
     // It has given up the name, unless this is only a look ahead.
     const replaced = replace ? cluster.byName(former) ?? cluster.byName(target) : undefined;
-    return finalEnvs(then, (user) => this.#cluster.madeAt(user), replaced?.info.envs);
+    const original = cluster.tables.get(then.id);
+    const isSame = record.cluster === core.cluster && original !== undefined &&
+      isSameTable(then.createdAt, original.info.createdAt);
+    const sources = [isSame ? original : undefined, cluster.byName(then.name)];
+    return finalEnvs(then, (user) => this.#cluster.madeAt(user), {
+      replaced: replaced?.info.envs,
+      sources: sources.flatMap((table) => table?.info.envs ?? []),
+      isForeign: !isSame && (record.cluster !== core.cluster || record.isOfLostCluster === true),
+    });
   }
 
   #list(): RestoreInfo[] {

@@ -82,7 +82,7 @@ export async function usersThere(
     .map((user) => ({ ...user, hasPassword: user.verifier !== undefined }));
   const people = peopleOf(own, [...users.roles.values()]);
   const rights = tableRights(info.envs);
-  if (people.size === 0 && rights.users.size === 0) return [];
+  if (people.size === 0 && rights.size === 0) return [];
   const ask = <Q, A>(rpc: Rpc<Q, A>, request: Q) =>
     peers.call(peer, self.name, rpc, request).catch(unlessRefused);
   const [listed, roles, found] = await Promise.all([
@@ -293,27 +293,6 @@ export async function makeKnown(
   await peers.call(to, self.name, Clusters, { add: { ...add, self: false } });
 }
 
-/** Rows of a table that is closed to users in one cluster must not be open to all users of the other one. */
-async function refuseToOpen(
-  { tables: { self }, peers }: Sharing,
-  peer: ClusterRecord,
-  info: TableInfo,
-  name: string,
-  isPeer: boolean,
-): Promise<void> {
-  const found = await peers.call(peer, self.name, ListTables, { status: "available" });
-  const there = found.tables.find((one) => one.name === name);
-  if (there === undefined) return;
-  const [isClosed, isClosedThere] = [info, there].map(({ envs }) => tableRights(envs).restricted);
-  // Of two that take writes each gets the rows of the other.
-  if (isClosed === isClosedThere || (isClosedThere && !isPeer)) return;
-  const [open, table] = isClosed ? [peer.name, name] : [self.name, info.name];
-  refuse(
-    `"${table}" is open to every user of ${open}, but access to its follower is restricted: an ` +
-      `administrator of ${open} can restrict it too, with grant USER read,write ${table}`,
-  );
-}
-
 /** @returns Whether it was not there */
 async function makeTable(
   around: Sharing,
@@ -333,10 +312,7 @@ async function makeTable(
     });
   if (known !== undefined) {
     const hasSameSlots = known.isSlotted === isSlotted(info.envs);
-    if (hasSameSlots && known.redisPolicy?.colocation === colocationOf(info.envs)) {
-      await refuseToOpen(around, peer, info, name, request.peer);
-      return false;
-    }
+    if (hasSameSlots && known.redisPolicy?.colocation === colocationOf(info.envs)) return false;
     const setting = hasSameSlots ? COLOCATE_ENV : SLOTS_ENV;
     refuse(
       `"${name}" in ${peer.name} has a different ${setting}: Redis keys would not be found there`,

@@ -5,8 +5,8 @@
 import { tableOf } from "../../../src/base/ids.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import {
-  CLOSED_TABLE,
   mayUse,
+  NO_RIGHTS,
   type Principal,
   Right,
   tableRights,
@@ -74,7 +74,7 @@ export async function askSlow(
   const { requests, causes, missed, silent } = mergeTraces(answers, count);
   const shown = requests.map((request) => {
     const info = tables.get(tableOf(request.partition));
-    const rights = info === undefined ? CLOSED_TABLE : tableRights(info.envs);
+    const rights = info === undefined ? NO_RIGHTS : tableRights(info.envs);
     return mayUse(rights, who, Right.READ) ? request : withoutContents(request);
   });
   const redis = [...tables].filter(([, { envs }]) => redisLayoutOf(envs) !== undefined);

@@ -8,9 +8,9 @@ import { Err } from "../../../src/base/errors.ts";
 import { indexOf, type PartitionId } from "../../../src/base/ids.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import {
-  CLOSED_TABLE,
   denial,
   mayUse,
+  NO_RIGHTS,
   OR_GUEST,
   type Principal,
   type TableRights,
@@ -53,7 +53,7 @@ export class PartitionGuard {
   #partitionCount: number;
   #envs: TableEnvs = NO_ENVS;
   /** Administrators alone until meta has told. */
-  #rights: TableRights = CLOSED_TABLE;
+  #rights: TableRights = NO_RIGHTS;
   #tableName = "";
   /** When the table got another name, monotonic ms; -Infinity = not since this server knows it. */
   renamedAt = -Infinity;
@@ -182,18 +182,15 @@ export class PartitionGuard {
     this.readBytes.configure(readBytes / count, nowMs);
   }
 
-  /**
-   * Why a caller may not do this; `undefined` if it may. An open table costs two comparisons, a closed
-   * one a look into a map: 20 ns.
-   */
+  /** Why a caller may not do this; `undefined` if it may. It costs one map lookup: 20 ns. */
   forbids(
     who: Principal | undefined,
     bits: number,
   ): { readonly error: number; readonly detail: string } | undefined {
     const needed = bits & ~OR_GUEST;
     if (who === undefined || mayUse(this.#rights, who, needed)) return undefined;
-    if (bits & OR_GUEST && mayUse(this.#envs.guests ?? CLOSED_TABLE, who, needed)) return undefined;
-    if (this.#rights === CLOSED_TABLE) return NOT_DESCRIBED;
+    if (bits & OR_GUEST && mayUse(this.#envs.guests ?? NO_RIGHTS, who, needed)) return undefined;
+    if (this.#rights === NO_RIGHTS) return NOT_DESCRIBED;
     return { error: Err.ACL_DENY, detail: denial(who, needed, this.#tableName) };
   }
 

@@ -4,7 +4,6 @@
 
 import { counted } from "../../../src/base/format.ts";
 import { equalBytes } from "../../../src/base/bytes.ts";
-import { tableRights } from "../../../src/schema/access.ts";
 import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import {
   type Cluster,
@@ -95,14 +94,12 @@ const copyData: Command = {
     const cluster = args.text("target_cluster");
     if (cluster === undefined) {
       if (name === context.tableName) throw sameTable(name);
-      await warnOfOpening(context, context.cluster, name);
       return await copyRows(context, args, context.cluster, name);
     }
     const other = await context.connections.openOther(cluster);
     try {
       const { tableId } = await inCluster(context, cluster, other.admin.tableConfig(name));
       if (await isCurrent(context, other, tableId)) throw sameTable(name);
-      await warnOfOpening(context, other, name);
       await copyRows(context, args, other, name, cluster);
     } finally {
       await other.close();
@@ -135,19 +132,6 @@ async function isCurrent(context: Context, other: Cluster, tableId: number): Pro
   if (own.tableId !== tableId) return false;
   const [here, there] = [await context.admin.clusterInfo(), await other.admin.clusterInfo()];
   return here.details.get("store") === there.details.get("store");
-}
-
-/** Says that rows of a closed table become those of every user. */
-async function warnOfOpening(context: Context, there: Cluster, target: string): Promise<void> {
-  const isClosed = async ({ admin }: Cluster, name: string) => {
-    const { tables } = await admin.listTables("available");
-    return tableRights(tables.find((one) => one.name === name)?.envs ?? new Map()).restricted;
-  };
-  const { cluster, tableName } = context;
-  if (!await isClosed(cluster, tableName) || await isClosed(there, target)) return;
-  context.warn(
-    `Every user can read table "${target}", although access to "${tableName}" is restricted`,
-  );
 }
 
 async function copyRows(

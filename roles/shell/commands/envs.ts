@@ -2,7 +2,7 @@
 
 import type { Admin } from "../../../src/client/mod.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
-import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";
+import { tableRights } from "../../../src/schema/access.ts";
 import type { Context } from "../context.ts";
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
 import { argument, type Command, option } from "../declare.ts";
@@ -27,28 +27,20 @@ export async function envsOf(context: Context): Promise<Map<string, string>> {
   return table.envs;
 }
 
-/** What to ask before variables under a prefix go: without its lists of names a table is open to every user. */
+/** What to ask before the settings under a prefix are removed, if users would lose permissions. */
 async function confirmClearing(context: Context, prefix: string): Promise<string | undefined> {
-  const envs = await envsOf(context);
-  const isMeant = (key: string) => key.startsWith(`${prefix}.`);
-  const left = new Map([...envs].filter(([key]) => !isMeant(key)));
-  if (!tableRights(envs).restricted || tableRights(left).restricted) return undefined;
-  return `Every user will be able to read and write table "${context.tableName}". Remove its ` +
+  const removed = [...await envsOf(context)].filter(([key]) => key.startsWith(`${prefix}.`));
+  if (tableRights(new Map(removed)).size === 0) return undefined;
+  return `Only administrators will be able to use table "${context.tableName}". Remove its ` +
     "permissions?";
 }
 
-/** Makes a change, and says what of it does not show by itself: an open table, rules that wait for a compaction. */
+/** Makes a change, and says when it takes effect. */
 export async function changeEnvs(
   context: Context,
   action: Parameters<Admin["updateEnvs"]>[1],
 ): Promise<void> {
-  const keys = "set" in action ? Object.keys(action.set) : "delete" in action ? action.delete : [];
-  const before = keys.some((key) => key in RIGHT_ENVS) ? await envsOf(context) : undefined;
-  const envs = await context.admin.updateEnvs(context.tableName, action);
-  answerEnvs(context, envs);
-  if (before !== undefined && tableRights(before).restricted && !tableRights(envs).restricted) {
-    context.warn(`Every user can now read and write table "${context.tableName}"`);
-  }
+  answerEnvs(context, await context.admin.updateEnvs(context.tableName, action));
   if ("set" in action && ROW_RULES in action.set) {
     context.note(
       `Compaction rules run when the table is compacted: manual_compact ${context.tableName}`,

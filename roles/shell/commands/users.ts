@@ -1,7 +1,6 @@
 // Commands on users, roles and their rights. docs/SECURITY.md explains the rights.
 
 import { counted } from "../../../src/base/format.ts";
-import { listNames } from "../../../src/base/name_list.ts";
 import type { RightName } from "../../../src/client/mod.ts";
 import { namesOfBits, RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.ts";
 import { tableDups } from "../../../src/schema/dup_records.ts";
@@ -121,7 +120,6 @@ const listUsers: Command = {
       context.admin.users.list(),
       context.admin.listTables("available"),
     ]);
-    const given = tables.map(({ name, envs }) => ({ name, rights: tableRights(envs) }));
     const head = ["user", "admin", "password", "create_time", "rights", "roles"];
     const rows = users.map((user): Json[] => [
       user.name,
@@ -133,15 +131,13 @@ const listUsers: Command = {
     ]);
     context.answerTable(head, rows);
     context.note(counted(users.length, "user"));
-    const open = given.filter(({ rights }) => !rights.restricted).map(({ name }) => name);
-    if (open.length > 0) context.note(`Open to every user: ${listNames(open)}`);
   },
 };
 
 /** What tables allow a user or role. */
 function rightsOn(tables: readonly TableInfo[], key: string, json: boolean): Json {
   const rights = tables
-    .map(({ name, envs }) => [name, namesOfBits(tableRights(envs).users.get(key))] as const)
+    .map(({ name, envs }) => [name, namesOfBits(tableRights(envs).get(key))] as const)
     .filter(([, names]) => names.length > 0);
   if (json) return Object.fromEntries(rights);
   return rights.map(([table, names]) => `${table}: ${names.join(",")}`).join("; ");
@@ -172,9 +168,9 @@ const grant: Command = {
   group: "users",
   brief: "Grant a user or role permission to read, write or administer a table",
   details: [
-    "The permissions are read, write, admin and duplicate; separate several with commas. A table",
-    "on which no read or write permission has been granted is open to every user, and the first",
-    "grant closes it to all others. Conditional writes and incr require both read and write.",
+    "The permissions are read, write, admin and duplicate; separate several with commas. Until a",
+    "table has a grant, only administrators can use it. Conditional writes and incr require both",
+    "read and write.",
     "duplicate is for the user that a remote cluster authenticates as. It allows that cluster to",
     "replicate rows, with their versions, into this table.",
     'See docs/operate/security/authorization.md, "Permissions".',
@@ -190,7 +186,7 @@ const grant: Command = {
   },
 };
 
-/** Rights are not shipped: the table may be open in another cluster. */
+/** Permissions are not replicated. */
 async function tellOfCopies(context: Context, table: string): Promise<void> {
   const { tables } = await context.admin.listTables("available");
   const envs = tables.find(({ name }) => name === table)?.envs;
@@ -206,7 +202,11 @@ const revoke: Command = {
   changes: true,
   group: "users",
   brief: "Revoke permissions that were given with grant",
-  details: ["A table stays closed to other users after its last permission is revoked."],
+  details: [
+    "Permissions are not replicated. If a follower of the table still grants the permission, or",
+    "cannot be reached, the revocation applies here, and the command exits with 1 and prints the",
+    "command to run in that cluster.",
+  ],
   examples: ["revoke ada write users"],
   result: "text",
   positionals: [USER_OR_ROLE, RIGHTS, TABLE],

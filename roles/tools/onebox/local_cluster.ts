@@ -274,6 +274,7 @@ export class LocalCluster {
       `--listen=${listen}`,
       ...(listen.startsWith("0.0.0.0:") ? [`--advertise=${reachable(listen)}`] : []),
       ...(http === undefined ? [] : [`--http=${bound(http)}`]),
+      ...(this.#isExposed ? ["--trusted-network=true"] : []),
       ...(isExposed && role === "meta" ? ["--http-trust-remote=true"] : []),
     ];
   }

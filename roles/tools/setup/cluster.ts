@@ -32,6 +32,7 @@ import { META_PORT, REPLICA_PORT } from "./host_bundle.ts";
 import { writeBundles } from "./init.ts";
 import { installBundle, run, sudo } from "./remote_host.ts";
 import { healthProblem, liveServers, rollingRestart, waitUntil } from "./rolling_restart.ts";
+import { upgradeProblems } from "./upgrade_check.ts";
 
 /** The flags of `pegasus cluster`. */
 export const FLAGS = {
@@ -52,6 +53,10 @@ export const FLAGS = {
   pause: bool({
     default: false,
     doc: "Stop a rotation while both secrets are valid, to update other programs",
+  }),
+  yes: bool({
+    default: false,
+    doc: "Restart although the checks for an upgrade report a problem",
   }),
   "dry-run": bool({ default: false, doc: "Print the steps, and change nothing" }),
 } as const;
@@ -181,6 +186,7 @@ async function restart(
   ];
   await using cluster = connect(dir);
   const check = (): Promise<string> => healthProblem(cluster.admin, servers);
+  if (!flags.yes) await checkUpgrade(cluster.admin, servers, flags.wait);
   // Meta servers first, and separately, because a replica server needs a leader to hand over its primaries.
   const restartUnit = (unit: string, on: readonly string[]): Promise<void> => {
     const byLabel = new Map(on.map((host) => [`${unit} on ${host}`, host]));
@@ -195,7 +201,7 @@ async function restart(
 
 /** A rolling restart of any cluster, with the operator's own command. */
 async function restartWith(
-  { command, wait, meta: given, "dry-run": isDryRun }: Flags,
+  { command, wait, yes, meta: given, "dry-run": isDryRun }: Flags,
   names: readonly string[],
 ): Promise<void> {
   if (names.length === 0) throw new UsageError("--command needs the names that replace its @");
@@ -205,9 +211,17 @@ async function restartWith(
   ) => one.trim());
   await using cluster = openCluster({ meta, ...await readClientSecurity(NO_SECURITY_FLAGS) });
   const servers = await liveServers(cluster.admin);
+  if (!yes) await checkUpgrade(cluster.admin, servers, wait);
   const act = (name: string): Promise<string> => run("sh", ["-c", commandFor(command, name)]);
   await rollingRestart(names, act, () => healthProblem(cluster.admin, servers), wait);
   console.log(`Restarted ${counted(names.length, "server")}`);
+}
+
+/** @throws {Error} If applications would lose their access, or servers would not start. */
+async function checkUpgrade(admin: Admin, servers: readonly string[], wait: number): Promise<void> {
+  await waitUntil(() => healthProblem(admin, servers), wait);
+  const problems = await upgradeProblems(admin, servers);
+  if (problems.length > 0) throw new Error([...problems, "No server was restarted."].join("\n\n"));
 }
 
 /** Puts a name into a command. "${name}" is left to the shell. */

@@ -271,6 +271,8 @@ function nextSteps(dir: string, { cluster, hosts, backupDirectory }: Plan): stri
   return [
     `Wrote the cluster "${cluster}" to ${dir}. Keep this directory private: it holds the CA's key.`,
     "",
+    `Backups go to ${backupDirectory}. First mount one shared file system there on all hosts.`,
+    "",
     `Install all hosts with "pegasus cluster install --dir ${shellWord(dir)}", or each by hand:`,
     ...hosts.map((host) =>
       `  scp -r ${
@@ -282,6 +284,7 @@ function nextSteps(dir: string, { cluster, hosts, backupDirectory }: Plan): stri
     `  . ${shellWord(`${dir}/admin.env`)}`,
     '  pegasus shell -e "create_user root --admin"',
     "",
-    `Backups go to ${backupDirectory}, which must be one shared file system on all hosts.`,
+    "Only administrators can use a table until it is granted to a user:",
+    '  pegasus shell -e "create orders; create_user app; grant app read,write orders"',
   ].join("\n");
 }

@@ -53,7 +53,7 @@ export function refusedThere(
   rights: TableRights,
   told: Told,
 ): UserThere[] {
-  const named = [...rights.users.keys()]
+  const named = [...rights.keys()]
     .filter((name) => roleOf(name) === undefined && !people.has(name))
     .map((name) => ({ name, rank: Rank.USER, hasPassword: false }));
   return [...people.values(), ...named].flatMap((who) => {
@@ -70,6 +70,6 @@ function placeOf(who: Person, needed: number, told: Told): UserThere["there"] | 
   if (rights === undefined) return "untold";
   if (!mayUse(rights, found ?? who, needed)) return "barred";
   // A user that a table names was known when they got the right.
-  const isCertain = people !== undefined || !who.hasPassword || rights.users.has(who.name);
+  const isCertain = people !== undefined || !who.hasPassword || rights.has(who.name);
   return isCertain ? undefined : "untold";
 }

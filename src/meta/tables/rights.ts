@@ -1,10 +1,12 @@
-// The names in the variables of a table that say who may use it. Pure. Invariant: a table that was closed to others
-// stays closed when the last name goes. Rules: docs/operate/security/authorization.md, "Permissions".
+// The names in the variables of a table that say who may use it. Pure.
+// Rules: docs/operate/security/authorization.md, "Permissions".
 
 import { Err } from "../../base/errors.ts";
 import { listNames } from "../../base/name_list.ts";
 import {
+  ALLOWED_ENV,
   ENV_OF_RIGHT,
+  hasDataGrants,
   namesOf,
   NOBODY_LISTED,
   RIGHT_BY_NAME,
@@ -50,17 +52,11 @@ export function revokeProblem(
   user: string,
   rights: readonly RightName[],
 ): string | undefined {
-  const { restricted, users } = tableRights(before);
-  const had = users.get(user) ?? 0;
+  const had = tableRights(before).get(user) ?? 0;
   for (const right of rights) {
     const bit = RIGHT_BY_NAME[right];
-    if ((had & bit) === 0) {
-      const hint = restricted || right === "admin" || right === "duplicate"
-        ? ""
-        : `: the table is open to every user until one is granted read or write`;
-      return `User "${user}" was not granted ${right} on table "${name}"${hint}`;
-    }
-    if (((tableRights(after).users.get(user) ?? 0) & bit) !== 0) {
+    if ((had & bit) === 0) return `User "${user}" was not granted ${right} on table "${name}"`;
+    if (((tableRights(after).get(user) ?? 0) & bit) !== 0) {
       return `User "${user}" has ${right} as administrator of table "${name}": revoke admin`;
     }
   }
@@ -80,23 +76,21 @@ export function changeRight(
     if (!names.includes(user)) envs.set(own, [...names, user].join(","));
     return;
   }
-  if ((right === "read" || right === "write") && namesOf(envs.get(ALLOWED)).includes(user)) {
+  if ((right === "read" || right === "write") && namesOf(envs.get(ALLOWED_ENV)).includes(user)) {
     // Who is listed for both rights and loses one keeps the other.
     changeRight(envs, user, right === "read" ? "write" : "read", false);
-    without(envs, ALLOWED, user);
+    without(envs, ALLOWED_ENV, user);
   }
   without(envs, own, user);
 }
 
-const ALLOWED = "replica_access_controller.allowed_users";
-
-/** Takes a name out of a list. A table that was closed to others stays so when the last name goes. */
+/** Takes a name out of a list. The last grant leaves a mark, for the reason that `markRevoked` gives. */
 function without(envs: Map<string, string>, env: RightEnv, user: string): void {
-  const { restricted } = tableRights(envs);
+  const hadGrants = hasDataGrants(envs);
   const left = namesOf(envs.get(env)).filter((name) => name !== user);
   if (left.length > 0) envs.set(env, left.join(","));
   else envs.delete(env);
-  if (restricted && !tableRights(envs).restricted) envs.set(env, NOBODY_LISTED);
+  if (hadGrants && !hasDataGrants(envs)) envs.set(env, NOBODY_LISTED);
 }
 
 /**

@@ -186,7 +186,7 @@ export function onUpdateTableEnvs(
     case "clear":
       for (const key of [...envs.keys()]) {
         if ((reservedProblem(key) ?? fixedProblem(envs, key, undefined)) !== undefined) continue;
-        // Who may use the table goes only by name: without its lists it would be open to everybody.
+        // Permissions are removed only by name, because applications would lose their access.
         const isMeant = request.keys.length === 0
           ? !(key in RIGHT_ENVS)
           : request.keys.some((prefix) => key.startsWith(`${prefix}.`));

@@ -166,9 +166,9 @@ function onGrantAll(
 
 /** Which roles of a user have rights on a table: what is not his own cannot be revoked from him. */
 function byRoles(reign: Reign, envs: ReadonlyMap<string, string>, user: string): string {
-  const { users } = tableRights(envs);
+  const rights = tableRights(envs);
   const found = [...reign.users.roles.values()]
-    .filter(({ name, members }) => members.includes(user) && users.has(roleKey(name)))
+    .filter(({ name, members }) => members.includes(user) && rights.has(roleKey(name)))
     .map(({ name }) => name);
   return found.length === 0 ? "" : "; the user has permissions there through the role " +
     `${found.join(" and ")}`;

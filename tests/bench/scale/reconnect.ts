@@ -143,6 +143,7 @@ export async function measureReconnects(connections: number, signal: AbortSignal
     await site.startAll();
     await site.admin.users.create(USER.user, { password: USER.password });
     await site.admin.createTable("rows", { partitionCount: 64, replicaCount: 3 });
+    await site.admin.users.grant(USER.user, ["read", "write"], "rows");
     printHeader(["Restarted"], [
       "All connected, s",
       "CPU per connection, ms",

@@ -55,7 +55,7 @@ export class CutCluster {
       main: MAIN,
       dir,
       cluster: CLUSTER,
-      flagsOf: () => [`--config=${config}`],
+      flagsOf: () => [`--config=${config}`, "--trusted-network"],
       through: (name) => hosts.on(name),
     });
     const entry = (role: "meta" | "replica", port: number) => (name: string) => ({

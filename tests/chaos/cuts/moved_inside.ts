@@ -15,7 +15,12 @@ const WAIT_MS = 90_000;
 async function main(dir: string): Promise<void> {
   const hosts = new Hosts(SERVERS);
   hosts.writeNames();
-  const local = new LocalCluster({ dir, cluster: "moved", through: (name) => hosts.on(name) });
+  const local = new LocalCluster({
+    dir,
+    cluster: "moved",
+    flagsOf: () => ["--trusted-network"],
+    through: (name) => hosts.on(name),
+  });
   local.plan(SERVERS.map((name) => {
     const role = name === "m1" ? "meta" : "replica";
     return { name, role, pid: 0, address: `${name}:${role === "meta" ? 34601 : 34801}` };

@@ -126,6 +126,7 @@ export class ProductionCluster implements RunningCluster {
         `add_cluster west 1 --self; add_cluster east 2 -m ${east.metaAddresses}`,
         `add_dup ${TABLE} east -r 1 --wait`,
         ...bulk.map((table) => `create ${table} -p 16; add_dup ${table} east -r 1 --wait`),
+        ...tables.map((table) => `grant ${APPLICATION.user} read,write ${table}`),
         "balance",
         `add_backup_policy -p ${POLICY} -b ${REPOSITORY} -a ${tables} -i 600 -c 3 --archive 1h`,
       ].join("; "),

@@ -153,6 +153,7 @@ async function writeRedis() {
   const compact = release.has("compactEncodings") ? { "redis.encodings": "compact" } : {};
   await create("redis", 2, 1, { "redis.types": "all", ...compact });
   delete expected.rows.redis;
+  await shell("grant writer read,write redis");
   await using gateway = await cluster.startGateway("redis", `${release.dir}/roles/main.ts`);
   const redis = new Redis(gateway.address, { username: "writer", password: PASSWORD });
   try {
@@ -166,6 +167,7 @@ async function writeRedis() {
 async function subscribe() {
   await create("followed", 1);
   await put("followed", "earlier/s", "v");
+  await shell("grant writer read,write followed");
   await using consumer = open("writer", PASSWORD);
   let progressEvents = 0;
   const options = { name: "index", from: "rows", progressMs: 100 };

@@ -97,9 +97,11 @@ async function expectRunning(executable: string): Promise<void> {
 
 async function upgrade(): Promise<void> {
   useProgram(ROOT);
+  const [keep, replace] = manual(UPGRADE, "Upgrading");
+  await sh(`rm pegasus-previous\n${keep}`);
   // This stands for the executable that `init` would pack.
   await sh("cp --remove-destination pegasus-new pegasus-cluster/pegasus");
-  await sh(manual(UPGRADE, "Upgrading")[0]!);
+  await sh(replace!);
   await expectRunning("pegasus-new");
 }
 

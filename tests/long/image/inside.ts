@@ -96,7 +96,7 @@ await withContainer(line, async () => {
   assert.deepEqual(output.match(/k\d+/g), keys);
   assert.equal(await run(["redis-cli", "get", "greeting"]), "hello\n");
 });
-await withContainer(line.replace(" --listen 0.0.0.0", ""), async () => {
+await withContainer(line.replace(" --listen 0.0.0.0 --redis 0.0.0.0:6379", ""), async () => {
   await assert.rejects(Deno.connect({ hostname: hosts.addressOf("box"), port: 34601 }));
 });
 Deno.exit(0);

@@ -30,7 +30,7 @@ export async function startHostedCluster(options: HostedClusterOptions): Promise
   Deno.writeTextFileSync(config, lines.join("\n") + "\n");
   const local = new LocalCluster({
     ...{ dir, cluster: "test", main: MAIN, envOf },
-    flagsOf: () => [`--config=${config}`],
+    flagsOf: () => [`--config=${config}`, "--trusted-network"],
     through: (name) => [...hosts.on(name), ...through(name)],
   });
   local.plan(

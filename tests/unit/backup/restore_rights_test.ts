@@ -38,9 +38,12 @@ Deno.test("An unfinished table is closed to every user, whatever the table was, 
 Deno.test("A table that takes the place of another one has its rights and its archive, the rest is of then", () => {
   const then = backupOf({ default_ttl: "5", "backup.archive": "old", [WRITE]: "bob" }, [BOB]);
   const closed = new Map([[READ, "ada"], ["default_ttl", "9"]]);
-  assert.deepEqual([...finalEnvs(then, madeAt, closed)], [["default_ttl", "5"], [READ, "ada"]]);
+  assert.deepEqual([...finalEnvs(then, madeAt, { replaced: closed })], [["default_ttl", "5"], [
+    READ,
+    "ada",
+  ]]);
   const open = new Map([["backup.archive", "here"]]);
-  const opened = finalEnvs(then, madeAt, open);
+  const opened = finalEnvs(then, madeAt, { replaced: open });
   assert.deepEqual([...opened].sort(), [["backup.archive", "here"], ["default_ttl", "5"]]);
   assert.deepEqual([...formerEnvs(new Map([...open, ["default_ttl", "9"]]))], [[
     "default_ttl",
@@ -52,22 +55,51 @@ Deno.test("A table that takes the place of another one has its rights and its ar
 
 Deno.test("The answer names who gets in, what the table has taken away since, and who is another user", () => {
   const tell = (then: BackupTable, now?: Record<string, string>) => {
-    const source = now && { name: "orders", envs: new Map(Object.entries(now)) };
-    return accessText({ envs: finalEnvs(then, madeAt), then, madeAt, source });
+    const sources = now ? [new Map(Object.entries(now))] : [];
+    return accessText({ envs: finalEnvs(then, madeAt, { sources }), then, madeAt });
   };
-  assert.equal(tell(backupOf({})), "every user may read and write it");
-  assert.equal(
-    tell(backupOf({}), { [READ]: "ada" }),
-    'every user may read and write it; access to table "orders" is now restricted',
-  );
+  assert.equal(tell(backupOf({}), { [READ]: "ada" }), "administrators may use it");
   assert.equal(
     tell(backupOf({ [READ]: "ada,bob" }, [ADA, BOB]), { [READ]: "ada" }),
-    'ada (read), bob (read), administrators may use it; table "orders" now grants fewer ' +
-      "permissions to bob",
+    "ada (read), administrators may use it; bob had more permissions at that time",
   );
   assert.equal(
     tell(backupOf({ [READ]: "ada,eve" }, [ADA, { user: "eve", createdAt: 8 }]), { [READ]: "ada" }),
     "ada (read), administrators may use it; eve had permissions at that time, but has since been " +
       "dropped or recreated",
   );
+});
+
+const ALLOWED = "replica_access_controller.allowed_users";
+const ADMIN = "replica_access_controller.admin_users";
+const envsOf = (envs) => new Map(Object.entries(envs));
+
+Deno.test("A table under another name has only the rights that both the backup and its sources grant", () => {
+  const then = backupOf({ [ALLOWED]: "ada", [ADMIN]: "bob", "redis.shared_with": "a,b" }, [
+    ADA,
+    BOB,
+  ]);
+  const restored = (...sources) =>
+    Object.fromEntries(finalEnvs(then, madeAt, { sources: sources.map(envsOf) }));
+  assert.deepEqual(restored(then.envs), then.envs);
+  assert.deepEqual(
+    restored({ [READ]: "ada,bob,eve", [WRITE]: "bob", "redis.shared_with": "b,c" }),
+    {
+      [READ]: "ada,bob",
+      [WRITE]: "bob",
+      "redis.shared_with": "b",
+    },
+  );
+  assert.deepEqual(restored(then.envs, { [WRITE]: "ada" }), { [WRITE]: "ada" });
+  assert.deepEqual(restored({}), { [ALLOWED]: "-" });
+});
+
+Deno.test("After the loss of a cluster, a table that was never granted takes no rights from the backup", () => {
+  const then = backupOf({ [READ]: "ada" }, [ADA]);
+  const mayRead = (present) =>
+    [{ replaced: envsOf(present) }, { sources: [envsOf(present)] }].map((tables) =>
+      tableRights(finalEnvs(then, madeAt, { ...tables, isForeign: true })).has("ada")
+    );
+  assert.deepEqual(mayRead({}), [true, true]);
+  assert.deepEqual(mayRead({ [READ]: "-" }), [false, false]);
 });

@@ -40,6 +40,12 @@ Deno.test("Variables of the systemd units, the image, the shell and Kubernetes b
     PEGASUS_CLUSTERS: "/home/me/clusters",
     PEGASUS_PASSWORD: "secret",
     PEGASUS_SHARD_PORT: "tcp://10.96.0.7:34802",
+    PEGASUS_PORT: "tcp://10.96.0.6:34601",
+    PEGASUS_SERVICE_HOST: "10.96.0.6",
+    PEGASUS_PORT_34601_TCP: "tcp://10.96.0.6:34601",
+    PEGASUS_META_NAME: "/r1/pegasus-meta",
+    PEGASUS_META_ENV_DENO_DIR: "/deno",
+    PEGASUS_UNSET: "",
     PEGASUS_DASHBOARD_PORT: "tcp://10.96.0.8:34900",
     PEGASUS_DASHBOARD_SERVICE_HOST: "10.96.0.8",
     PEGASUS_DASHBOARD_SERVICE_PORT_HTTP: "34900",
@@ -69,6 +75,23 @@ Deno.test("An unknown variable is reported with a suggestion and without its val
   const [warning, ...others] = unknownVariables({ PEGASUS_LOG_LEVL: "secret", PATH: "/" }, KEYS);
   assert.deepEqual(others, []);
   assert(warning!.includes('"PEGASUS_LOG_LEVEL"') && !warning!.includes("secret"), warning);
+});
+
+Deno.test("A server refuses an unknown variable", () => {
+  const loaded = loadSettings("meta", [], () => "", { PEGASUS_AUTHENTICATION: "required" });
+  assert.match(loaded.problems.join(), /Unknown environment variable PEGASUS_AUTHENTICATION/);
+});
+
+Deno.test("The other names of trusted-network work as flags, variables and keys", () => {
+  for (const key of ["peer-plain", "redis-plain-passwords"]) {
+    const variable = `PEGASUS_${key.toUpperCase().replaceAll("-", "_")}`;
+    const all = [
+      load("replica", [`--${key}`], {}),
+      load("meta", [], { [variable]: "true" }),
+      load("redis", ["--config=f"], {}, `${key} = true`),
+    ];
+    assert(all.every(({ security }) => security.trustedNetwork), key);
+  }
 });
 
 Deno.test("The shell takes its connection from variables, and a flag chooses the login", () => {

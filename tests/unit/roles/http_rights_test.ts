@@ -197,8 +197,8 @@ Deno.test("HTTP shows a user no more of a closed table than the network does", a
     assert.equal((await ask(closed, "reader")).status, 200);
     const tables = async (caller: string) =>
       (await ask("/meta/overview", caller)).json.tables.map(({ name }: { name: string }) => name);
-    assert.deepEqual(await tables("plain"), ["open"]);
-    assert.deepEqual(await tables("reader"), ["open", "closed"]);
+    assert.deepEqual(await tables("plain"), ["shared"]);
+    assert.deepEqual(await tables("reader"), ["shared", "closed"]);
   } finally {
     await cluster.close();
   }

@@ -34,7 +34,7 @@ Deno.test("Gets that travel together tell nothing of a table that the caller may
     const raw = key("h", "s");
     const gets = new Uint8Array(GET_HEAD_BYTES + raw.length);
     gets.set(raw, GET_HEAD_BYTES);
-    for (const [table, readers] of [["closed", READERS], ["open", ALL]] as const) {
+    for (const [table, readers] of [["closed", READERS], ["shared", ALL]] as const) {
       const partition = PARTITIONS[table];
       putGetHead(gets, 0, tableOf(partition), indexOf(partition), raw.length);
       for (const caller of CALLERS.filter((name) => ALL.split(" ").includes(name))) {
@@ -65,7 +65,7 @@ Deno.test("A message between servers is dropped, and kept in the audit, if anybo
 Deno.test("What a user left at a server is his: sessions with their answers, and open scans", async () => {
   await withCluster(async (cluster) => {
     const { replica } = cluster.addresses;
-    const partition = PARTITIONS.open;
+    const partition = PARTITIONS.shared;
     const [ada, eve] = [cluster.as("owner"), cluster.as("plain")];
     const call = <Q, A>(who: typeof ada, rpc: Rpc<Q, A>, request: Q) =>
       who.call(replica, rpc, request, 5000);

@@ -1,5 +1,5 @@
-// A meta server and a replica server in this process that ask who is there, with a table "open" to every user, a table
-// "closed" to all but those who were granted something, and one user of each kind.
+// A meta server and a replica server in this process that ask who is there, with one user of each kind, a table
+// "shared" that they use through the role "staff", and a table "closed" to all but those who were granted something.
 
 import { openKerberos } from "../../../roles/process/kerberos.ts";
 import { callAudit } from "../../../roles/server/audit.ts";
@@ -31,7 +31,7 @@ import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import type { CallAudit } from "../../../src/rpc/options.ts";
 import { CLUSTER_USER, type RightName } from "../../../src/schema/access.ts";
-import { Grant, PutUser } from "../../../src/schema/messages/access_rpc.ts";
+import { CreateRole, Grant, GrantRole, PutUser } from "../../../src/schema/messages/access_rpc.ts";
 import { Get } from "../../../src/schema/messages/client_rpc.ts";
 import { CreateTable } from "../../../src/schema/messages/meta_rpc.ts";
 import type { AnyRpc, Rpc } from "../../../src/schema/messages/rpc.ts";
@@ -61,7 +61,7 @@ export const CALLERS: readonly Caller[] = [
 ];
 
 /** Partitions of the two tables. */
-export const PARTITIONS = { open: partitionId(1, 0), closed: partitionId(2, 0) };
+export const PARTITIONS = { shared: partitionId(1, 0), closed: partitionId(2, 0) };
 
 /** What a cluster serves and accepts besides its own clients and passwords. */
 export interface Beside {
@@ -306,13 +306,17 @@ export class SecuredCluster {
     await waitFor("the replica server is connected", isConnected);
     const envs = new Map<string, string>();
     const table = { partitionCount: 1, maxReplicaCount: 1, envs, successIfExists: false };
-    for (const name of ["open", "closed"]) await this.#must(CreateTable, { name, ...table });
+    for (const name of ["shared", "closed"]) await this.#must(CreateTable, { name, ...table });
     for (const name of ["admin", ...Object.keys(USERS)]) {
       const verifier = makeVerifier(`${name} password`, new Uint8Array(16), 4096);
       const user = { name, action: "create" as const, admin: name === "admin", verifier };
       await this.#must(PutUser, user);
     }
+    await this.#must(CreateRole, { name: "staff", admin: false });
+    const shared = { table: "shared", revoke: false };
+    await this.#must(Grant, { ...shared, user: "role:staff", rights: ["read", "write"] });
     for (const [user, rights] of Object.entries(USERS)) {
+      await this.#must(GrantRole, { role: "staff", user, revoke: false });
       if (rights.length === 0) continue;
       await this.#must(Grant, { user, rights: [...rights], table: "closed", revoke: false });
     }

@@ -28,19 +28,21 @@ Deno.test("Keys and clients are shown to who may read the table, over the networ
   const { principal } = meta.book.admit("reader", undefined, "required");
   const users: Record<string, Principal> = {
     reader: principal,
-    plain: { name: "plain", rank: Rank.USER, roles: [] },
+    plain: { name: "plain", rank: Rank.USER, roles: ["role:staff"] },
   };
-  const both = new Set([PARTITIONS.open, PARTITIONS.closed].map(tableOf));
-  const open = new Set([tableOf(PARTITIONS.open)]);
+  const both = new Set([PARTITIONS.shared, PARTITIONS.closed].map(tableOf));
+  const shared = new Set([tableOf(PARTITIONS.shared)]);
   try {
-    for (const [callers, expected] of [[MAY_READ, both], [MAY_NOT, open]] as const) {
+    for (const [callers, expected] of [[MAY_READ, both], [MAY_NOT, shared]] as const) {
       for (const caller of callers) {
         assert.deepEqual(await shown(cluster.as(caller)), expected, caller);
         assert.deepEqual(await shown(cluster.acting(caller)), expected, `${caller} by HTTP`);
       }
     }
     const query = { table: "", count: 1000, minMs: 0, all: true };
-    for (const [name, tables] of [["reader", ["closed", "open"]], ["plain", ["open"]]] as const) {
+    for (
+      const [name, tables] of [["reader", ["closed", "shared"]], ["plain", ["shared"]]] as const
+    ) {
       const via = { ask: meta.ask, client: cluster.as("server") };
       // deno-lint-ignore no-explicit-any
       const answer = await askSlow(via, query, users[name]!) as any;

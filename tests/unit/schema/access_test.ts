@@ -5,7 +5,6 @@ import { utf8 } from "../../../src/base/bytes.ts";
 import { RPC_BY_CODE } from "../../../src/schema/messages/registry.ts";
 import { structureRights } from "../../../src/schema/messages/structure_rpc.ts";
 import {
-  CLOSED_TABLE,
   mayUse,
   Rank,
   Right,
@@ -26,11 +25,13 @@ function user(name: string, rank: number = Rank.USER) {
   return { name, rank };
 }
 
-Deno.test("mayUse: a table without lists is open to every user, but not its administration", () => {
-  const open = rights({});
-  assert.equal(mayUse(open, user("ada"), Right.READ | Right.WRITE), true);
-  assert.equal(mayUse(open, user("ada"), Right.ADMIN), false);
-  assert.equal(mayUse(open, user("ada", Rank.ADMIN), Right.ADMIN), true);
+Deno.test("mayUse: only administrators use a table without grants", () => {
+  for (const none of [rights({}), rights({ read_users: "" }), rights({ allowed_users: "-" })]) {
+    for (const right of Object.values(Right)) {
+      assert.equal(mayUse(none, user("ada"), right), false);
+      assert.equal(mayUse(none, user("ada", Rank.ADMIN), right), true);
+    }
+  }
 });
 
 Deno.test("mayUse: each list gives its right and closes the table to others", () => {
@@ -47,11 +48,11 @@ Deno.test("mayUse: each list gives its right and closes the table to others", ()
   assert.equal(mayUse(both, user("bob"), Right.WRITE), false);
 });
 
-Deno.test("mayUse: administrators of a table do not close it", () => {
-  const open = rights({ admin_users: "eve" });
-  assert.equal(mayUse(open, user("ada"), Right.READ | Right.WRITE), true);
-  assert.equal(mayUse(open, user("ada"), Right.ADMIN), false);
-  assert.equal(mayUse(open, user("eve"), Right.ADMIN), true);
+Deno.test("mayUse: a grant of admin or duplicate gives nothing to others", () => {
+  const table = rights({ admin_users: "eve", duplicate_users: "dup_west" });
+  for (const right of Object.values(Right)) assert.equal(mayUse(table, user("ada"), right), false);
+  assert.equal(mayUse(table, user("dup_west"), Right.READ), false);
+  assert.equal(mayUse(table, user("eve"), Right.ADMIN), true);
 });
 
 Deno.test("mayUse: a user's rights are his own and those of his roles together", () => {
@@ -66,11 +67,6 @@ Deno.test("mayUse: a user's rights are his own and those of his roles together",
   assert.equal(mayUse(closed, user("eve"), Right.READ), false);
   assert.equal(mayUse(closed, user("readers"), Right.READ), false);
   assert.notEqual(userNameProblem("role:readers"), undefined);
-});
-
-Deno.test("mayUse: a table that meta has not described yet is closed to users", () => {
-  assert.equal(mayUse(CLOSED_TABLE, user("ada"), Right.READ), false);
-  assert.equal(mayUse(CLOSED_TABLE, user("root", Rank.ADMIN), Right.READ), true);
 });
 
 Deno.test("userNameProblem keeps out what lists and logs could misread", () => {

@@ -106,7 +106,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
         isMultiMaster: false,
         mayRankNames: true,
       },
-      rights: { restricted: true, users: new Map([["ada", 3], ["bob", 7]]) },
+      rights: new Map([["ada", 3], ["bob", 7]]),
       deny: { mode: "reconfig", what: "write" },
       reads: { delay: { units: 2048, ms: 20 }, reject: { units: 1024 * 1024, ms: 30 } },
       staleReads: { delay: { units: 5, ms: 1 }, reject: undefined },

@@ -17,7 +17,13 @@ export function startDuplication(host: ShardHost): DuplicationService {
   const { clock, logger, node, dialMap, settings } = host;
   const { dupLogBytesMax, dupBytesPerSecond } = settings.duplication;
   const log = callbackOf(logger);
-  const peers = new PeerClusters({ settings: settings.peers, node, role: "replica", dialMap, log });
+  const peers = new PeerClusters({
+    settings: { ...settings.peers, plain: settings.security.trustedNetwork },
+    node,
+    role: "replica",
+    dialMap,
+    log,
+  });
   const own = { to: () => host.client, problemWith: () => "" };
   const here = { name: "", id: 0, metas: [...settings.replicaServer.meta], self: true };
   const duplication = new Duplication({

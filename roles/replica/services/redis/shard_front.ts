@@ -34,7 +34,7 @@ export class ShardFront {
   constructor(host: ShardHost) {
     this.#host = host;
     const { clock, settings, security, metrics } = host;
-    const own = frontSettings(settings.redisListener.redisListen, settings, security);
+    const own = frontSettings(settings, security);
     this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth), clock, host.logger);
   }
 

@@ -7,7 +7,7 @@ import { type RoleRecord, tableRights } from "../../../../src/schema/access.ts";
 const PREFIX = "replica_access_controller";
 const rightsOf = (read: string, write = "") =>
   tableRights(new Map([[`${PREFIX}.read_users`, read], [`${PREFIX}.write_users`, write]]));
-const OPEN = tableRights(new Map());
+const UNGRANTED = tableRights(new Map());
 
 const user = (name: string, more = {}) => ({ name, admin: false, hasPassword: true, ...more });
 const role = (name: string, ...members: string[]): RoleRecord => {
@@ -18,7 +18,7 @@ const HERE = peopleOf(
   [role("readers", "ada")],
 );
 
-function refused(rights: typeof OPEN, told: Told): string[] {
+function refused(rights: typeof UNGRANTED, told: Told): string[] {
   return refusedThere(HERE, rights, told).map(({ name, there }) => `${name} ${there}`);
 }
 
@@ -30,7 +30,7 @@ Deno.test("Users that the other cluster does not know, or gives no such right, a
   assert.deepEqual(refused(closed, { people, rights: rightsOf("app") }), [
     ...["ada unknown", "app barred", "node barred"],
   ]);
-  assert.deepEqual(refused(OPEN, { people, rights: OPEN }), ["ada unknown"]);
+  assert.deepEqual(refused(UNGRANTED, { people, rights: UNGRANTED }), []);
   const all = peopleOf([user("app"), user("ada")], [role("readers", "ada")]);
   assert.deepEqual(refused(closed, { people: all, rights: closed }), []);
 });
@@ -39,7 +39,7 @@ Deno.test("Of a cluster that does not tell its users only the rights on the tabl
   const closed = rightsOf("app,ada", "app");
   assert.deepEqual(refused(closed, { rights: closed }), []);
   assert.deepEqual(refused(closed, { rights: rightsOf("app", "app") }), ["ada barred"]);
-  assert.deepEqual(refused(closed, { rights: OPEN }), ["ada untold", "app untold"]);
+  assert.deepEqual(refused(closed, { rights: UNGRANTED }), ["ada barred", "app barred"]);
   assert.deepEqual(refused(closed, {}), ["ada untold", "app untold"]);
 });
 
@@ -49,5 +49,5 @@ Deno.test("Who may not see the users hears of those that the table names", () =>
   assert.deepEqual(refusedThere(none, closed, { rights: rightsOf("ada") }), [
     { name: "app", there: "barred" },
   ]);
-  assert.deepEqual(refusedThere(none, OPEN, { rights: OPEN }), []);
+  assert.deepEqual(refusedThere(none, UNGRANTED, { rights: UNGRANTED }), []);
 });

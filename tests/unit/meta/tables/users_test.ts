@@ -122,7 +122,7 @@ Deno.test("Granting and revoking moves names between lists, and never opens a ta
 Deno.test("Revoking what would still be allowed is refused", () => {
   const w = peopled();
   const detail = (...args: Parameters<typeof grant>) => w.ask("grant", grant(...args))!.detail;
-  assert.match(detail("ada", ["read"], "t", true), /open to every user/);
+  assert.match(detail("ada", ["read"], "t", true), /was not granted read/);
   w.ok("grant", grant("ada", ["admin"], "t"));
   assert.match(detail("ada", ["read"], "t", true), /as administrator of table "t": revoke admin/);
   w.ok("grant", grant("ada", ["admin"], "t", true));

@@ -5,7 +5,7 @@ import { type AuditEntry, callAudit, openAudit } from "../../../../roles/server/
 import { readClientSecurity } from "../../../../roles/process/client_security.ts";
 import { NO_SECURITY_FLAGS } from "../../../../roles/process/client_security.ts";
 import {
-  exposures,
+  exposure,
   isLoopback,
   loadSecurity,
   looseMode,
@@ -114,29 +114,18 @@ Deno.test("certificates tell when they end, and are warned about in the last 30 
   });
 });
 
-Deno.test("exposures warn about what others can reach, and about nothing else", () => {
-  const silent = { listen: "127.0.0.1:1", hasToken: true };
-  assert.deepEqual(exposures(OPEN, "127.0.0.1:1", silent), []);
-  assert.match(
-    exposures(OPEN, "0.0.0.0:1", silent).join(),
-    /can read, change and destroy all data/,
-  );
-  const required = { ...OPEN, auth: "required" as const };
-  const [onlyTls] = exposures(required, "10.0.0.1:1", silent);
-  assert.match(onlyTls!, /can be read and modified in transit/);
-  const tls = { cert: "c", key: "k", ca: "a" };
-  assert.deepEqual(exposures({ ...required, tls }, "10.0.0.1:1", silent), []);
-  const http = { listen: "0.0.0.0:2", hasToken: true };
-  const either = { ...required, tls: { ...tls, isOptional: true } };
-  assert.match(exposures(either, "10.0.0.1:1", http).join(), /no --tls-mode.*unencrypted/s);
-  assert.match(
-    exposures(OPEN, "127.0.0.1:1", http).join(),
-    /HTTP at 0\.0\.0\.0:2.*token.*unencrypted/s,
-  );
-  // Every caller has to log in.
-  const [shown, ...others] = exposures(required, "127.0.0.1:1", { ...http, hasToken: false });
-  assert.match(shown!, /Passwords .* 0\.0\.0\.0:2 unencrypted/);
-  assert.deepEqual(others, []);
+Deno.test("an exposure is an address beyond loopback without required authentication and TLS", () => {
+  const of = (settings) => exposure((key) => settings[key]);
+  const secured = { "auth": "required", "tls-cert": "c", "tls-mode": "required" };
+  assert.equal(of({ "listen": "127.0.0.1:1", "http": "none", "redis-listen": "" }), "");
+  for (const key of ["listen", "http", "redis-listen"]) {
+    const far = { listen: "127.0.0.1:1", [key]: "0.0.0.0:2" };
+    assert.match(of(far), /reach 0\.0\.0\.0:2 without authentication or TLS$/);
+    assert.equal(of({ ...far, ...secured }), "");
+    assert.match(of({ ...far, ...secured, auth: "optional" }), /without authentication$/);
+    assert.match(of({ ...far, ...secured, "tls-cert": "" }), /without TLS$/);
+    assert.match(of({ ...far, ...secured, "tls-mode": "optional" }), /without TLS$/);
+  }
   for (const near of ["localhost:1", "127.8.8.8:1", "[::1]:1"]) assert.ok(isLoopback(near), near);
   for (const far of ["0.0.0.0:1", "[::]:1", "128.0.0.1:1", "db:1", "127.0.0.1.evil:1"]) {
     assert.ok(!isLoopback(far), far);

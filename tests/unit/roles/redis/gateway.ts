@@ -32,7 +32,6 @@ export class Gateway implements AsyncDisposable {
     for (const [name, partitionCount] of [["first", 4], ["second", 1]] as const) {
       const envs = { "redis.types": "all" };
       await admin.createTable(name, { partitionCount, replicaCount: 1, envs });
-      await admin.users.grant("admin", ["read"], name);
     }
     return gateway;
   }

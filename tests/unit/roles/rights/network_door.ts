@@ -1,5 +1,5 @@
 // Requests over the network, as the shell and programs with our client send them: one for each set of rights that the
-// requests of a kind declare, on a closed and on an open table.
+// requests of a kind declare, on a closed and on a shared table.
 
 import { Rank, Right } from "../../../../src/schema/access.ts";
 import type { Field } from "../../../../src/schema/codec/field.ts";
@@ -66,7 +66,7 @@ export function* requestsFor(caller: string): Iterable<Sent> {
       yield { rpc, request: {}, as: emptied(rpc) };
       continue;
     }
-    for (const table of ["closed", "open"] as const) {
+    for (const table of ["closed", "shared"] as const) {
       for (const example of examplesOf(rpc)) {
         yield { rpc, request: about(table, rpc, example), as: rpc };
       }

@@ -1,4 +1,4 @@
-// Clients and tools of Apache Pegasus, with tickets: every message that is understood, on a closed and on an open table.
+// Clients and tools of Apache Pegasus, with tickets: every message that is understood, on a closed and on a shared table.
 
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";

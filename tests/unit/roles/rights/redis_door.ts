@@ -14,7 +14,7 @@ import type { Table } from "./rule.ts";
 import { waitFor } from "../../../support/wait.ts";
 
 /** Databases of the tables. */
-export const REDIS_TABLES: readonly Table[] = ["closed", "open"];
+export const REDIS_TABLES: readonly Table[] = ["closed", "shared"];
 
 const GOLDEN = new URL("../../redis/evaluator/commands/golden/", import.meta.url);
 

@@ -70,10 +70,14 @@ export function needsOf(rpc: AnyRpc, request: unknown): Need[] {
   ];
 }
 
-/** Every user reads and writes an open table, and has nothing more there; what is not there tells nothing. */
+/** The members of the role that reads and writes the shared table. */
+const STAFF = ["plain", "reader", "writer", "owner", "placed"];
+
+/** What is not there tells nothing. */
 function hasRight(caller: string, { right, table }: Need): boolean {
   const isClosed = table === undefined || table === "closed";
-  return (isClosed ? HAS[caller]! : table === "open" ? "read write any" : "read any")
+  const shared = STAFF.includes(caller) ? "read write any" : "";
+  return (isClosed ? HAS[caller]! : table === "shared" ? shared : "read any")
     .split(" ").includes(right);
 }
 

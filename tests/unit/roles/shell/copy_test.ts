@@ -60,17 +60,6 @@ virtualTest("copy_data that fails on its way says what it has done", async () =>
   assert.match(said, /^Failed after at least 2 rows had been copied\n.*renamed/);
 });
 
-virtualTest("copy_data says that rows of a closed table become those of every user", async () => {
-  const fake = new FakeCluster();
-  const run = openShell(fake);
-  await run(FILL);
-  fake.table("t")!.envs.set("replica_access_controller.read_users", "ada");
-  const [, said] = await run("copy_data u");
-  assert.match(said, /Every user can read table "u", although access to "t" is restricted/);
-  fake.table("u")!.envs.set("replica_access_controller.read_users", "ada");
-  assert.deepEqual(await run("copy_data u"), [0, "3 rows copied\n"]);
-});
-
 virtualTest("copy_data finds out whether the cluster that is named is the same one", async () => {
   const [here, there] = [new FakeCluster(), new FakeCluster()];
   there.store = "store2";

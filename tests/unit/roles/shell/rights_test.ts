@@ -19,7 +19,7 @@ function openTable(envs: Readonly<Record<string, string>>) {
   };
 }
 
-Deno.test("a table is not opened to every user without a question", async () => {
+Deno.test("the permissions of a table are not cleared without a question", async () => {
   for (const clear of ["clear_app_envs -p", "table_env clear"]) {
     const run = openTable({ [READERS]: "lea", a: "1" });
     const line = `${clear} replica_access_controller`;
@@ -27,26 +27,12 @@ Deno.test("a table is not opened to every user without a question", async () => 
     assert.equal(status, 2, clear);
     assert.match(
       err,
-      /Every user will be able to read and write table "t"\. Remove its permissions\? .*--yes/,
+      /Only administrators will be able to use table "t"\. Remove its permissions\? .*--yes/,
     );
     assert.equal((await run("get_app_envs"))[1].split("\n").length, 3, "nothing was removed");
     assert.equal((await run(`${line} --yes`))[1], "a : 1\n");
-    assert.equal((await run(line))[0], 0, "an open table is not opened");
+    assert.equal((await run(line))[0], 0, "there are none left");
   }
-  assert.equal(
-    (await openTable({ [OWNERS]: "lea" })("clear_app_envs -p replica_access_controller"))[0],
-    0,
-  );
-});
-
-Deno.test("a change of single variables says when it opens the table", async () => {
-  const soon = "The change reaches all servers within a few seconds\n";
-  const opened = `Every user can now read and write table "t"\n${soon}`;
-  const restricted = () => openTable({ [READERS]: "lea", a: "1" });
-  assert.deepEqual(await restricted()(`del_app_envs ${READERS}`), [0, "a : 1\n", opened]);
-  assert.equal((await restricted()(`set_app_envs ${READERS} ''`))[2], opened);
-  assert.equal((await restricted()(`set_app_envs ${READERS} bo`))[2], soon);
-  assert.equal((await restricted()("del_app_envs a"))[2], soon);
 });
 
 Deno.test("what users write stays in its cell: no line, column or pair is forged", async () => {
