@@ -28,6 +28,7 @@ x-security: &security
   PEGASUS_META: m1:34601,m2:34601,m3:34601
   PEGASUS_AUTH: required
   PEGASUS_CLUSTER_SECRET_FILE: /setup/cluster/secrets/cluster.secret
+  PEGASUS_ZOOKEEPER_AUTH_FILE: /setup/cluster/secrets/zookeeper.auth
   PEGASUS_TLS_CA: /setup/cluster/ca/ca.pem
 
 services:

@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { needs } from "../support/requirements.ts";
+import { blocksOf, ROOT } from "../support/terminal.ts";
 import { waitFor } from "../support/wait.ts";
 import { reservePort } from "../support/ports.ts";
 
@@ -155,7 +156,10 @@ Deno.test(
     const earlier =
       `kubectl kustomize ${FOLDER} | grep -Ev 'updateStrategy:|OnDelete|rollingUpdate:'`;
     assert.equal((await plane.run("sh", "-c", `${earlier} | kubectl apply -f -`)).code, 0);
-    const { code, said } = await plane.run("kubectl", "apply", "-k", FOLDER);
+    // No node makes the pods ready, which the last command waits for.
+    const commands = blocksOf("docs/operate/deploy-kubernetes.md", "Kubernetes")[0]!
+      .replace(/.*rollout\.sh\n/, "").replaceAll("docs/", `${ROOT}/docs/`);
+    const { code, said } = await plane.run("sh", "-ec", commands);
     assert.equal(code, 0, said);
     assert.doesNotMatch(said, /Warning/);
     let pods = "";
@@ -164,6 +168,10 @@ Deno.test(
       return pods.match(/^pod\//gm)?.length === PODS;
     };
     await waitFor(() => pods, areMade, { timeoutMs: WAIT_MS, intervalMs: 500 });
+    const mounted = "jsonpath={.items[*].spec.volumes[*].secret.secretName}";
+    const secrets = new Set((await plane.kubectl("get", "pods", "-o", mounted)).said.split(" "));
+    assert.equal(secrets.size, 2);
+    assert.equal((await plane.kubectl("get", "secrets", ...secrets)).code, 0);
     await checkRollout(plane);
   },
 );

@@ -2,7 +2,8 @@
 #
 #   kubectl apply -k docs/deploy/kubernetes
 #
-# For what to change first, and how to connect, see docs/operate/deploy-kubernetes.md, "Kubernetes".
+# The pods start once the files of secrets.sh are stored as secrets. For that, what to change first, and how to connect,
+# see docs/operate/deploy-kubernetes.md, "Kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: pegasus
@@ -16,6 +17,8 @@ configMapGenerator:
   # A change to the file changes the ConfigMap's name, which triggers a rolling restart.
   - name: pegasus-settings
     files: [pegasus.toml]
+  - name: pegasus-zookeeper-settings
+    files: [zoo.cfg]
 images:
   - name: pegasus
     newName: pegasus

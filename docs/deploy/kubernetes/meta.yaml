@@ -77,17 +77,20 @@ spec:
             - --http=0.0.0.0:34900
             - --data-dir=/data/meta
           env:
+            # These two let "pegasus shell" and "pegasus health" connect from within the pod.
+            - { name: PEGASUS_TLS_CA, value: /etc/pegasus-secrets/ca.pem }
+            - { name: PEGASUS_CLUSTER_SECRET_FILE, value: /etc/pegasus-secrets/cluster.secret }
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
           ports:
             - { name: clients, containerPort: 34601 }
             - { name: http, containerPort: 34900 }
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -103,14 +106,13 @@ spec:
           volumeMounts:
             - { name: settings, mountPath: /etc/pegasus }
             - { name: secrets, mountPath: /etc/pegasus-secrets }
+            - { name: zookeeper, mountPath: /etc/pegasus-zookeeper }
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: settings, configMap: { name: pegasus-settings } }
-        - {
-            name: secrets,
-            secret: { secretName: pegasus-secrets, optional: true, defaultMode: 0440 },
-          }
+        - { name: secrets, secret: { secretName: pegasus-secrets, defaultMode: 0440 } }
+        - { name: zookeeper, secret: { secretName: pegasus-zookeeper, defaultMode: 0440 } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata: { name: data }

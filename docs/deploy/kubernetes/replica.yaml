@@ -72,6 +72,9 @@ spec:
             # Kubernetes 1.35 and newer tell a pod its zone; an older one leaves it empty, which means unknown.
             - --labels=host=$(NODE),zone=$(ZONE)
           env:
+            # These two let "pegasus shell" and "pegasus health" connect from within the pod.
+            - { name: PEGASUS_TLS_CA, value: /etc/pegasus-secrets/ca.pem }
+            - { name: PEGASUS_CLUSTER_SECRET_FILE, value: /etc/pegasus-secrets/cluster.secret }
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: NODE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
@@ -91,16 +94,16 @@ spec:
             - { name: http, containerPort: 34900 }
           # Ready means caught up, so rollouts and the disruption budget wait for full replication.
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
           # Startup replays the logs, which may take minutes.
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 5
             failureThreshold: 240
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -120,10 +123,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: settings, configMap: { name: pegasus-settings } }
-        - {
-            name: secrets,
-            secret: { secretName: pegasus-secrets, optional: true, defaultMode: 0440 },
-          }
+        - { name: secrets, secret: { secretName: pegasus-secrets, defaultMode: 0440 } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata: { name: data }

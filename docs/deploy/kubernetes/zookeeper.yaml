@@ -10,7 +10,7 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: pegasus-zookeeper }
   ports:
-    - { name: client, port: 2181 }
+    - { name: client, port: 2281 }
     - { name: peers, port: 2888 }
     - { name: election, port: 3888 }
 ---
@@ -64,20 +64,8 @@ spec:
             -c,
             "ZOO_MY_ID=$((${HOSTNAME##*-} + 1)) exec /docker-entrypoint.sh zkServer.sh start-foreground",
           ]
-          env:
-            - name: ZOO_SERVERS
-              value: >-
-                server.1=pegasus-zookeeper-0.pegasus-zookeeper:2888:3888;2181
-                server.2=pegasus-zookeeper-1.pegasus-zookeeper:2888:3888;2181
-                server.3=pegasus-zookeeper-2.pegasus-zookeeper:2888:3888;2181
-            # A follower detects the loss of its leader after two ticks of one second.
-            - { name: ZOO_TICK_TIME, value: "1000" }
-            - { name: ZOO_SYNC_LIMIT, value: "2" }
-            # Without this interval, in hours, ZooKeeper never purges its logs.
-            - { name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "1" }
-            - { name: ZOO_AUTOPURGE_SNAPRETAINCOUNT, value: "3" }
           ports:
-            - { name: client, containerPort: 2181 }
+            - { name: client, containerPort: 2281 }
             - { name: peers, containerPort: 2888 }
             - { name: election, containerPort: 3888 }
           # The port is open before the server has joined the quorum; "status" succeeds only afterwards.
@@ -92,6 +80,11 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data, subPath: data }
             - { name: data, mountPath: /datalog, subPath: log }
+            - { name: settings, mountPath: /conf/zoo.cfg, subPath: zoo.cfg }
+            - { name: zookeeper, mountPath: /etc/pegasus-zookeeper }
+      volumes:
+        - { name: settings, configMap: { name: pegasus-zookeeper-settings } }
+        - { name: zookeeper, secret: { secretName: pegasus-zookeeper, defaultMode: 0440 } }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
