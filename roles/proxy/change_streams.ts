@@ -2,31 +2,19 @@
 // id. Invariants: a follower logs in to the cluster as itself, with the password that it gives, so its servers judge
 // him as anybody; a reader that takes nothing is asked for nothing. docs/develop/change-data-capture.md, "Over HTTP".
 
-import type { Clock } from "../../src/base/clock.ts";
 import { Err, errorName, StoreError } from "../../src/base/errors.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import type { Change, ChangesOptions } from "../../src/client/mod.ts";
-import { Cluster } from "../../src/client/cluster.ts";
-import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
-import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import { changeJson } from "../rows/change_json.ts";
-import type { Gate, Visit } from "../server/http/gate.ts";
-import { readBasic, type Shown } from "../server/http/login.ts";
+import { queryArguments } from "../api/request_arguments.ts";
+import { orderedJson } from "../rows/ordered_json.ts";
+import type { Json } from "../rows/json_values.ts";
+import type { Visit } from "../server/http/gate.ts";
+import { asking, type HttpUser, type UserClients } from "./user_clients.ts";
 import { type Answer, problem } from "../server/http/route.ts";
 
 /** Above the tables whose changes are told. */
 export const TABLES_PATH = "/tables";
-
-/** What the streams of a proxy need of it. */
-export interface ChangeStreamsOptions {
-  readonly clock: Clock;
-  /** Where this proxy listens: streams find tables as other clients do. */
-  readonly address: () => string;
-  /** Certificates that servers are known by; absent = plain TCP. */
-  readonly tls: TlsBook | undefined;
-  readonly gate: Pick<Gate, "enter">;
-}
 
 /** Streams at a time. */
 export const STREAMS_MAX = 1000;
@@ -36,14 +24,13 @@ const PROGRESS_MS = 5000;
 /** What is sent, by what was asked for. */
 interface Form {
   readonly contentType: string;
-  text(change: Change): string;
+  text(change: Readonly<Record<string, Json>>): string;
   end(error: unknown): string;
 }
 
 const EVENTS: Form = {
   contentType: "text/event-stream",
-  text(change) {
-    const { position, kind, ...rest } = changeJson(change);
+  text({ position, kind, ...rest }) {
     return `id: ${position}\nevent: ${kind}\ndata: ${JSON.stringify(rest)}\n\n`;
   },
   end: (error) => `event: error\ndata: ${JSON.stringify(reasonOf(error))}\n\n`,
@@ -51,7 +38,7 @@ const EVENTS: Form = {
 
 const LINES: Form = {
   contentType: "application/x-ndjson",
-  text: (change) => `${JSON.stringify(changeJson(change))}\n`,
+  text: (change) => `${JSON.stringify(change)}\n`,
   end: (error) => `${JSON.stringify({ kind: "error", ...reasonOf(error) })}\n`,
 };
 
@@ -70,20 +57,13 @@ const STATUS: Readonly<Record<number, number>> = {
   [Err.POSITION_LOST]: 410,
 };
 
-/** A client of the cluster, for all streams of one user. */
-interface Shared {
-  readonly cluster: Cluster;
-  streams: number;
-}
-
 /** See the file comment. */
 export class ChangeStreams {
-  readonly #options: ChangeStreamsOptions;
-  readonly #clusters = new Map<string, Shared>();
+  readonly #clients: UserClients;
   #streams = 0;
 
-  constructor(options: ChangeStreamsOptions) {
-    this.#options = options;
+  constructor(clients: UserClients) {
+    this.#clients = clients;
   }
 
   /** Answers a path below {@link TABLES_PATH}. */
@@ -94,38 +74,37 @@ export class ChangeStreams {
     const name = nameIn(written);
     if (name === undefined) return problem(400, `"${written}" is not a valid URL-encoded name`);
     if (request.method !== "GET") return problem(405, "Changes are read with GET");
-    const guest = await this.#options.gate.enter(visit);
-    if (!("who" in guest)) return asking(guest);
-    const shown = readBasic(request.headers.get("authorization") ?? "");
-    // A session or a token of this proxy is unknown in the clusters.
-    if (shown === undefined && guest.key !== "here") {
-      return asking(
-        problem(401, "Change feeds require authentication: send a user and password (curl --user)"),
-      );
-    }
+    const user = await this.#clients.authenticate(visit);
+    if (!("borrow" in user)) return user;
     const options = optionsOf(request, url);
     if (typeof options === "string") return problem(400, options);
     if (this.#streams >= STREAMS_MAX) return problem(503, "Too many streams are open");
     const form = formOf(request.headers.get("accept") ?? "");
-    return await this.#open(name, options, form, shown, visit.caller?.gone);
+    const isOrdered = url.searchParams.get("ordered") === "true";
+    const textOf = (change: Change): string => {
+      const keys = isOrdered && "sortKey" in change && { sort_key: orderedJson(change.sortKey) };
+      return form.text({ ...changeJson(change), ...keys });
+    };
+    return await this.#open(name, options, form, textOf, user, visit.caller?.gone);
   }
 
   async #open(
     table: string,
     options: ChangesOptions,
     form: Form,
-    shown: Shown | undefined,
+    textOf: (change: Change) => string,
+    user: HttpUser,
     left: AbortSignal | undefined,
   ): Promise<Answer> {
     this.#streams++;
+    const { cluster, release } = user.borrow();
     const over = new AbortController();
     const end = () => {
       if (over.signal.aborted) return;
       over.abort();
       this.#streams--;
-      this.#release(shown);
+      release();
     };
-    const cluster = this.#clusterOf(shown);
     // A table that is not served says nothing: a follower that has left must not keep the place of another one.
     left?.addEventListener("abort", end);
     if (left?.aborted === true) end();
@@ -135,7 +114,7 @@ export class ChangeStreams {
       // What is wrong with the request shows before the first word.
       const first = await changes.next();
       if (first.done === true) return problem(503, "The request has ended");
-      const body = streamOf(form.text(first.value), changes, form, end);
+      const body = streamOf(textOf(first.value), changes, textOf, form, end);
       return { body, contentType: `${form.contentType}; charset=utf-8` };
     } catch (error) {
       end();
@@ -146,44 +125,6 @@ export class ChangeStreams {
       left?.removeEventListener("abort", end);
     }
   }
-
-  /** @param shown Absent: a caller without a name. */
-  #clusterOf(shown: Shown | undefined): Cluster {
-    const key = shown?.encoded ?? "";
-    const known = this.#clusters.get(key);
-    if (known !== undefined) {
-      known.streams++;
-      return known.cluster;
-    }
-    const { clock, address, tls } = this.#options;
-    // The certificate of the proxy is that of a server, who may read everything.
-    const trust = tls && { ca: tls.material.ca, cert: "", key: "" };
-    const auth = shown && { user: shown.name, password: shown.password };
-    const dial = clientDialSecurity(auth, trust);
-    const rpc = new TcpRpcClient({ identity: { cluster: "", node: "", role: "http" }, dial });
-    const cluster = new Cluster(rpc, { meta: [address()] }, clock);
-    this.#clusters.set(key, { cluster, streams: 1 });
-    return cluster;
-  }
-
-  #release(shown: Shown | undefined): void {
-    const key = shown?.encoded ?? "";
-    const shared = this.#clusters.get(key)!;
-    if (--shared.streams > 0) return;
-    this.#clusters.delete(key);
-    void shared.cluster.close();
-  }
-
-  /** Ends all streams. */
-  async close(): Promise<void> {
-    await Promise.all([...this.#clusters.values()].map(({ cluster }) => cluster.close()));
-  }
-}
-
-/** Lets a browser or a program ask for name and password. */
-function asking(answer: Answer): Answer {
-  if (answer.status !== 401) return answer;
-  return { ...answer, headers: { ...answer.headers, "www-authenticate": 'Basic realm="pegasus"' } };
 }
 
 /** A name out of a path; `undefined` if it is none. */
@@ -196,15 +137,17 @@ function nameIn(written: string): string | undefined {
 }
 
 /** What the query parameters say; the header counts more than `from`. @returns Or what is wrong */
-function optionsOf({ headers }: Request, { searchParams }: URL): ChangesOptions | string {
-  const names = ["from", "prefix", "hash_key", "old", "resumable"];
+function optionsOf({ headers }: Request, url: URL): ChangesOptions | string {
+  const { searchParams } = url;
+  const names = ["from", "prefix", "hash_key", "old", "ordered", "resumable"];
   const unknown = [...searchParams.keys()].find((name) => !names.includes(name));
   if (unknown !== undefined) return `Unknown argument "${unknown}", only ${names.join(", ")}`;
-  const [from, prefix, hashKey, old] = names.map((name) => searchParams.get(name) ?? undefined);
-  const position = headers.get("last-event-id") ?? from;
+  const { prefix, hash_key: hashKey } = queryArguments(url);
+  if (Array.isArray(prefix) || Array.isArray(hashKey)) return "prefix and hash_key take one value";
+  const position = headers.get("last-event-id") ?? searchParams.get("from") ?? undefined;
   return {
     progressMs: PROGRESS_MS,
-    old: old === "true",
+    old: searchParams.get("old") === "true",
     ...(position === undefined ? {} : { from: position }),
     ...(prefix === undefined ? {} : { prefix }),
     ...(hashKey === undefined ? {} : { hashKey }),
@@ -218,6 +161,7 @@ function formOf(accept: string): Form {
 function streamOf(
   first: string,
   changes: AsyncGenerator<Change, void>,
+  textOf: (change: Change) => string,
   form: Form,
   end: () => void,
 ): ReadableStream<Uint8Array> {
@@ -226,7 +170,7 @@ function streamOf(
     async pull(controller) {
       try {
         const { value, done } = await changes.next();
-        if (done !== true) return controller.enqueue(utf8(form.text(value)));
+        if (done !== true) return controller.enqueue(utf8(textOf(value)));
         controller.close();
       } catch (error) {
         controller.enqueue(utf8(form.end(error)));

@@ -7,7 +7,9 @@ import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
 import { serverDialSecurity } from "../../src/rpc/identity/security.ts";
 import type { KnownUser } from "../../src/schema/access.ts";
-import { PROXY_ROUTES } from "../server/http/routes.ts";
+import { DataApi } from "./data_api.ts";
+import { UserClients } from "./user_clients.ts";
+import { API_PATH, PROXY_ROUTES } from "../server/http/routes.ts";
 import { openListener } from "../server/listener.ts";
 import { nodeName } from "../server/node_name.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
@@ -19,6 +21,8 @@ import { Proxy, serveProxy } from "./main_proxy.ts";
 
 /** Requests that run when the proxy stops get so long to end. */
 const CLOSE_GRACE_MS = 500;
+/** Concurrent row operations over HTTP. With the change feeds, they fit into the connection limit. */
+const OPERATIONS_MAX = 1000;
 /** Any cluster may be meant: a client that names one is let in, and its own servers refuse it if it is another. */
 const IDENTITY = { cluster: "", node: "", role: "proxy" };
 
@@ -48,23 +52,28 @@ async function assemble(process: ServerProcess): Promise<string> {
   const looked = proxy.start();
   address = nodeName({ listen, advertise }, await server.listen(listen));
   named(address);
-  const streams = http && new ChangeStreams({
+  const clients = http && new UserClients({
     clock: systemClock,
     address: () => address,
     tls: process.certificates?.book,
     gate: http.gate,
   });
-  // After a restart all come back at once, and browsers take a refusal for the end.
-  http?.addArea(TABLES_PATH, (visit) => streams!.answer(visit), STREAMS_MAX);
+  if (http !== undefined && clients !== undefined) {
+    const [streams, api] = [new ChangeStreams(clients), new DataApi(clients, VERSION, logger)];
+    // After a restart all come back at once, and browsers take a refusal for the end.
+    http.addArea(TABLES_PATH, (visit) => streams.answer(visit), STREAMS_MAX);
+    http.addArea(API_PATH, (visit) => api.answer(visit), OPERATIONS_MAX);
+  }
   lifecycle.onStop("proxy", async () => {
     proxy.close();
-    await streams?.close();
+    await clients?.close();
     await server.close(CLOSE_GRACE_MS);
     await Promise.all(clusters.map(({ rpc }) => rpc.close()));
   });
   http?.add(PROXY_ROUTES, {
     "/proxy/tables": () => ({ json: proxy.places() }),
     "/tables": () => ({ json: { changes: `${TABLES_PATH}/NAME/changes` } }),
+    [API_PATH]: () => ({ json: { openapi: `${API_PATH}/openapi.json` } }),
     "/proxy/clusters": () => ({
       json: proxy.clusters.map(({ name, metas, problem }) => ({ name, metas, problem })),
     }),

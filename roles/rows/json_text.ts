@@ -10,7 +10,7 @@ import {
   keyColumns,
   packed,
 } from "./fields.ts";
-import { fromBase64 } from "./json_values.ts";
+import { fromBase64, isRawJSON, rawJSON } from "./json_values.ts";
 import { LINE_LENGTH_MAX, linesOf, type TextSource } from "./text_source.ts";
 
 /** The text of one object, or why there is none, with the line it begins on. */
@@ -183,12 +183,6 @@ export function jsonFields(
   });
   return { names, cells };
 }
-
-/** TypeScript does not declare these standard functions yet. */
-const { rawJSON, isRawJSON } = JSON as unknown as {
-  rawJSON(text: string): unknown;
-  isRawJSON(value: unknown): value is { readonly rawJSON: string };
-};
 
 /** Whether a value is stored as its JSON: an array, or an object that does not stand for bytes. */
 function isNested(value: unknown): boolean {

@@ -36,3 +36,22 @@ export function fromBase64(text: string): Uint8Array | undefined {
     return undefined;
   }
 }
+
+/** TypeScript does not declare these standard functions yet. */
+export const { rawJSON, isRawJSON } = JSON as unknown as {
+  rawJSON(text: string): unknown;
+  isRawJSON(value: unknown): value is { readonly rawJSON: string };
+};
+
+/** Parses JSON and keeps the digits of its numbers: 248480010225057793 is not a JavaScript number, and 1.10 would lose its zero. */
+export function parseExactJson(text: string): unknown {
+  return JSON.parse(text, (_, value: unknown, context?: { readonly source: string }) => {
+    const isExact = typeof value !== "number" || Number.isSafeInteger(value);
+    return isExact ? value : rawJSON(context!.source);
+  });
+}
+
+/** The digits of a number from {@link parseExactJson}; `undefined` for any other value. */
+export function numberText(value: unknown): string | undefined {
+  return typeof value === "number" ? String(value) : isRawJSON(value) ? value.rawJSON : undefined;
+}

@@ -4,6 +4,7 @@
 import type { Context } from "./context.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { flagSuggestion } from "../../src/config/suggest.ts";
+import { encodeSortKeys, SORT_KEY_ARGUMENTS } from "./sort_key_arguments.ts";
 import { UsageProblem, type Word } from "./words.ts";
 
 /** What a value may be; also what Tab offers. */
@@ -33,6 +34,8 @@ export interface Positional {
   readonly content?: Flag["content"];
   /** A file that is written: programs get it as the result instead. */
   readonly isResult?: boolean;
+  /** The fields of the JSON objects that it accepts in place of text. */
+  readonly objects?: Shape;
 }
 
 /** A value by name; `type` "bool" takes no value. */
@@ -54,7 +57,7 @@ export function argument(
   spelling: string,
   type: ValueType,
   brief: string,
-  more: Pick<Positional, "choices" | "shownBy" | "content" | "isResult"> = {},
+  more: Pick<Positional, "choices" | "shownBy" | "content" | "isResult" | "objects"> = {},
 ): Positional {
   const [, open, name, dots] = /^([<[])(\w+)(\.{3})?[>\]]$/.exec(spelling)!;
   return { name: name!, type, brief, optional: open === "[", rest: dots !== undefined, ...more };
@@ -120,6 +123,8 @@ export interface Command {
   readonly needsTable?: boolean;
   /** Reads or writes values of that table, which may be compressed. */
   readonly hasValues?: boolean;
+  /** Shows or takes sort keys, although none of its arguments is one. */
+  readonly hasSortKeys?: boolean;
   /** What a person is asked before it runs; `undefined` = nothing. Scripts say --yes instead. */
   confirm?(args: Args, context: Context): string | undefined | Promise<string | undefined>;
   run(context: Context, args: Args): Promise<void> | void;
@@ -148,14 +153,28 @@ const ZSTD_FLAG = option(
   "bool",
   "Compress and decompress values with zstd, as the Apache Pegasus Java client does",
 );
+const ORDERED_FLAG = option(
+  "--ordered",
+  "bool",
+  'Show and accept sort keys as JSON, for tables that are written with keys: "ordered"',
+);
 /** Groups in which a command that changes nothing can be watched. */
 const WATCHED: readonly Command["group"][] = ["cluster", "tables", "stats", "data"];
+
+/** Whether a command has the option --ordered. */
+export function takesOrderedKeys(command: Command): boolean {
+  const { group, hasSortKeys, positionals = [], flags = [] } = command;
+  const isKey = ({ name }: Positional | Flag): boolean => SORT_KEY_ARGUMENTS.has(name);
+  return (group === "data" || group === "bulk") &&
+    (hasSortKeys === true || positionals.some(isKey) || flags.some(isKey));
+}
 
 /** Flags that the command itself declares, or has because of what it is. */
 export function ownFlags(command: Command): readonly Flag[] {
   const flags = [...command.flags ?? []];
   if (command.needsTable === true) flags.push(TABLE_FLAG);
   if (command.hasValues === true) flags.push(ZSTD_FLAG);
+  if (takesOrderedKeys(command)) flags.push(ORDERED_FLAG);
   if (command.confirm !== undefined) flags.push(besides(flags, YES_FLAG));
   return flags;
 }
@@ -199,6 +218,11 @@ export class Args {
       const text = change(word.text);
       words[i] = { ...word, text, bytes: utf8(text) };
     }
+  }
+
+  /** Replaces one value of a name. */
+  replace(name: string, position: number, word: Word): void {
+    this.#values.get(name)![position] = word;
   }
 
   /** Sets a flag without a value. */
@@ -281,6 +305,7 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
     if (positional.rest !== true) position++;
   }
   needPositionals(command, args);
+  encodeSortKeys(args);
   return args;
 }
 
@@ -322,6 +347,7 @@ export function namedArgs(command: Command, given: readonly GivenValue[]): Args 
     for (const word of words) args.add(name, checked(`"${name}"`, declared, word));
   }
   needPositionals(command, args);
+  encodeSortKeys(args);
   return args;
 }
 

@@ -259,8 +259,7 @@ export class Runner {
     const context = new Context(io, output, this.state, this.#connections, signal);
     context.ask = this.ask;
     context.askSecret = this.askSecret;
-    context.compression = args.has("zstd") ? "zstd" : "none";
-    context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
+    context.takeOptions(command, args);
     return { context, output };
   }
 

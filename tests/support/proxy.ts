@@ -30,6 +30,7 @@ export async function withProxy(
   flags: readonly string[],
   story: (proxy: TestProxy) => Promise<void>,
   auth?: Login,
+  ca?: string,
 ): Promise<void> {
   const tokenFile = Deno.makeTempFileSync({ prefix: "pegasus-proxy-" });
   Deno.writeTextFileSync(tokenFile, TOKEN);
@@ -46,7 +47,7 @@ export async function withProxy(
   try {
     const address = await readyLine(child.stdout);
     if (address === undefined) throw new Error(`The proxy does not start: ${await log}`);
-    const http = await httpOf(address, auth);
+    const http = await httpOf(address, auth, ca);
     const call = async (path: string, init?: RequestInit) => {
       const response = await fetch(`${http}${path}`, init);
       const text = await response.text();
@@ -88,9 +89,13 @@ async function readyLine(output: ReadableStream<Uint8Array>): Promise<string | u
   return undefined;
 }
 
-async function httpOf(address: string, auth?: Login): Promise<string> {
+async function httpOf(address: string, auth?: Login, ca?: string): Promise<string> {
   const { openCluster } = await import("../../src/client/mod.ts");
-  await using cluster = openCluster({ meta: [address], ...auth && { auth } });
+  await using cluster = openCluster({
+    meta: [address],
+    ...auth && { auth },
+    ...ca && { tls: { ca } },
+  });
   const { httpPort } = await cluster.admin.serverInfo(address);
   return `http://127.0.0.1:${httpPort}`;
 }

@@ -5,9 +5,8 @@
 import { createHash } from "node:crypto";
 import { withTimeout } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
-import { adviceOf, Err, errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
+import { Err } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
-import { suggestion } from "../../../src/config/suggest.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import {
   mayUse,
@@ -17,15 +16,13 @@ import {
   tableRights,
 } from "../../../src/schema/access.ts";
 import { toBase64 } from "../../rows/json_values.ts";
-import { SyntaxProblem, UsageProblem } from "../../shell/words.ts";
 import type { Gate, Guest, Visit } from "../../server/http/gate.ts";
 import type { Answer } from "../../server/http/route.ts";
 import { API_PATH } from "../../server/http/routes.ts";
 import { ActingClient, type Home } from "./acting_client.ts";
 import { IfMatch, tagOf } from "./if_match.ts";
-import { describeApi } from "./openapi.ts";
+import { describeApi } from "../../api/openapi.ts";
 import {
-  forPrograms,
   type Given,
   type Listener,
   type Operation,
@@ -34,11 +31,23 @@ import {
   readArguments,
   runOperation,
   type RunOptions,
-} from "./operations.ts";
+} from "../../api/operations.ts";
 import { openOther, type OtherClusters } from "./other_clusters.ts";
 import { Needs } from "./needs.ts";
-import { readBody, Refused } from "./request_body.ts";
-import { ownerKey, Task, type TaskError, Tasks, type TaskView } from "./tasks.ts";
+import { queryArguments, readBody } from "../../api/request_arguments.ts";
+import {
+  errorAnswer,
+  explain,
+  inApiForm,
+  notAllowed,
+  orRefusal,
+  Refused,
+  type TaskError,
+  unconfirmed,
+  unknownOperation,
+  wrongMethod,
+} from "../../api/responses.ts";
+import { ownerKey, Task, Tasks } from "./tasks.ts";
 
 /** Of a caller that is not known yet. */
 const STRANGER_BYTES_MAX = 8 * 1024;
@@ -93,13 +102,8 @@ export class AdminApi {
   }
 
   /** Answers a request below {@link API_PATH}. */
-  async answer(visit: Visit): Promise<Answer> {
-    try {
-      return await this.#answer(visit);
-    } catch (error) {
-      if (error instanceof Refused) return error.answer;
-      throw error;
-    }
+  answer(visit: Visit): Promise<Answer> {
+    return orRefusal(this.#answer(visit));
   }
 
   async #answer(visit: Visit): Promise<Answer> {
@@ -109,24 +113,20 @@ export class AdminApi {
       return method === "GET" ? { json: describeApi(this.#options.version) } : notAllowed("GET");
     }
     if (this.#options.home.core.reign?.started !== true) {
-      return inWords(await this.#options.elsewhere(`${url.pathname}${url.search}`));
+      return inApiForm(await this.#options.elsewhere(`${url.pathname}${url.search}`));
     }
     if (name === "login" || name === "logout") {
       if (method !== "POST") return notAllowed("POST");
       return name === "logout" ? this.#options.gate.logOut(visit) : await this.#logIn(visit);
     }
     const guest = await this.#options.gate.enter(visit);
-    if (!("who" in guest)) return inWords(guest);
+    if (!("who" in guest)) return inApiForm(guest);
     const who = guest.who();
     if (typeof who === "string") throw new Refused(401, "UNAUTHENTICATED", who);
     if (name === "me" && rest.length === 0) return { json: this.#me(guest, who) };
     if (name === "tasks") return this.#task(method, rest.join("/"), guest, who);
     const operation = rest.length === 0 ? OPERATIONS.get(name) : undefined;
-    if (operation === undefined) {
-      const hint = suggestion(name, OPERATIONS.keys()) || `; ${API_PATH}/openapi.json lists all ` +
-          "operations";
-      throw new Refused(404, "USAGE", `There is no operation "${name}"${hint}`);
-    }
+    if (operation === undefined) throw unknownOperation(name, OPERATIONS.keys());
     return await this.#operate(visit, operation, guest, who);
   }
 
@@ -138,7 +138,7 @@ export class AdminApi {
       throw new Refused(400, "USAGE", expected);
     }
     const shown = isUser ? `Basic ${toBase64(utf8(`${user}:${password}`))}` : `Bearer ${token}`;
-    return inWords(await this.#options.gate.logIn(visit, shown));
+    return inApiForm(await this.#options.gate.logIn(visit, shown));
   }
 
   #me({ csrfToken }: Guest, who: Principal): Record<string, unknown> {
@@ -200,8 +200,8 @@ export class AdminApi {
     who: Principal,
   ): Promise<Answer> {
     const { command } = operation;
-    const allowed = command.changes === true ? ["POST"] : ["GET", "POST"];
-    if (!allowed.includes(request.method)) return notAllowed(allowed.join(", "));
+    const refusal = wrongMethod(operation, request.method);
+    if (refusal !== undefined) return refusal;
     const body = request.method === "POST" ? await readBody(request) : {};
     const match = command.changes === true ? request.headers.get("if-match") ?? "" : "";
     const asked = digestOf(`${command.name} ${url.search} ${JSON.stringify(body)} ${match}`);
@@ -214,15 +214,13 @@ export class AdminApi {
     }
     let conditional: Conditional | undefined;
     try {
-      const given = readArguments(operation, { ...argumentsIn(url.searchParams), ...body });
+      const given = readArguments(operation, { ...queryArguments(url), ...body });
       conditional = match === "" ? undefined : this.#conditional(guest, match);
       const run = this.#runOptions(given, guest, conditional);
       // As it was before it is looked at.
       const tag = command.changes === true ? {} : this.#tagFor(command, given);
       const question = await questionOf(operation, run(new AbortController().signal, SILENT));
-      if (question !== undefined) {
-        throw new Refused(428, "CONFIRM", `${question} Add "yes": true`, { question });
-      }
+      if (question !== undefined) throw unconfirmed(question);
       // Another one with the same key may have come while the question was looked for.
       const task = this.#known(who, key, asked) ??
         this.#begin(operation, who, asked, guest, run, conditional);
@@ -337,25 +335,8 @@ export class AdminApi {
     operation: Operation,
     conditional: Conditional | undefined,
   ): TaskError {
-    const { command } = operation;
-    if (conditional !== undefined && conditional.ifMatch.problem !== "") {
-      return conditional.ifMatch.error;
-    }
-    const message = messageOf(error);
-    if (error instanceof UsageProblem || error instanceof SyntaxProblem) {
-      return { code: "USAGE", outcome: "not done", message: forPrograms(message, operation) };
-    }
-    if (error instanceof StoreError) {
-      const outcome = command.changes === true ? error.outcome : "not done";
-      return { code: errorName(error.code), outcome, message: error.detail };
-    }
-    // Commands say in words what they cannot do; anything else is a bug.
-    if (error instanceof Error && error.constructor === Error) {
-      return { code: "FAILED", outcome: "not done", message };
-    }
-    this.#options.logger.error("Admin operation failed", { operation: command.name, error });
-    const outcome = command.changes === true ? "unknown" : "not done";
-    return { code: "INTERNAL", outcome, message: "See the meta server's log" };
+    const hasChanged = conditional !== undefined && conditional.ifMatch.problem !== "";
+    return hasChanged ? conditional.ifMatch.error : explain(error, operation, this.#options.logger);
   }
 }
 
@@ -366,64 +347,19 @@ function digestOf(request: string): string {
 
 const SILENT: Listener = { progress: () => {}, note: () => {} };
 
-/** An answer of others in the form of this page. */
-function inWords(answer: Answer): Answer {
-  const { status = 200, json } = answer;
-  if (status < 400) return answer;
-  const code = status === 401 ? "UNAUTHENTICATED" : status === 403 ? "ACL_DENY" : "BUSY";
-  const { error } = json as { readonly error: string };
-  return { ...answer, json: { error: { code, outcome: "not done", message: error } } };
-}
-
-/** Arguments of an address; one that stands there several times is a list. */
-function argumentsIn(params: URLSearchParams): Record<string, unknown> {
-  return Object.fromEntries(Array.from(params.keys(), (name) => {
-    const all = params.getAll(name);
-    return [name, all.length === 1 ? all[0] : all];
-  }));
-}
-
 /** The task as it is when it ends, or when its caller wants to wait no longer. */
 async function tell(task: Task, request: Request): Promise<Answer> {
   const wait = /(?:^|[,;\s])wait=(\d{1,6})/.exec(request.headers.get("prefer") ?? "")?.[1];
   const seconds = Math.min(WAIT_SECONDS_MAX, wait === undefined ? WAIT_SECONDS : Number(wait));
   await withTimeout(task.ended, seconds * 1000);
+  // A feed has no end of its own, so it would occupy one of the user's tasks forever.
+  if (task.origin.operation === "changes") {
+    task.stop();
+    await task.ended;
+  }
   const { view } = task;
   if (view.error !== null) return errorAnswer(view.error, view);
   if (view.state === "done") return { json: view };
   const location = `${API_PATH}/tasks/${view.id}`;
   return { status: 202, json: view, headers: { location, "retry-after": "1" } };
-}
-
-/** What a status of HTTP says beside the code, for clients that look at nothing else. */
-const STATUS_OF: Readonly<Record<string, number>> = {
-  USAGE: 400,
-  INVALID_ARGUMENT: 400,
-  INVALID_DATA: 400,
-  UNAUTHENTICATED: 401,
-  ACL_DENY: 403,
-  APP_NOT_EXIST: 404,
-  OBJECT_NOT_FOUND: 404,
-  APP_EXIST: 409,
-  CONFLICT: 409,
-  INVALID_STATE: 409,
-  OPERATION_DISABLED: 409,
-  STATE_FREEZED: 409,
-  WRONG_CLUSTER: 409,
-  FAILED: 409,
-  CHANGED: 412,
-  FRAME_TOO_LARGE: 413,
-};
-
-function errorAnswer(error: TaskError, view?: TaskView): Answer {
-  const code = (Err as Readonly<Record<string, number>>)[error.code];
-  const isTemporary = code !== undefined && adviceOf(code) !== "never";
-  const status = STATUS_OF[error.code] ??
-    (error.outcome === "unknown" ? 504 : isTemporary ? 503 : 500);
-  return { status, json: view ?? { error } };
-}
-
-function notAllowed(allow: string): Answer {
-  const { answer } = new Refused(405, "USAGE", `Expected the method ${allow}`);
-  return { ...answer, headers: { allow } };
 }

@@ -9,7 +9,7 @@ import { RecallTable } from "../../../src/schema/messages/meta_rpc.ts";
 import { type AnyRpc, partitionsOf } from "../../../src/schema/messages/rpc.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import { UsageProblem } from "../../shell/words.ts";
-import type { TaskError } from "./tasks.ts";
+import type { TaskError } from "../../api/responses.ts";
 
 type Reigning = Pick<MetaCore, "reign">;
 

@@ -13,9 +13,6 @@ import type { Guest } from "../../server/http/gate.ts";
 import type { PeerClusters } from "../../server/peer_clusters.ts";
 import { BorrowedClient } from "./borrowed_client.ts";
 
-/** Opens another cluster by its name; the caller closes it. @throws {StoreError} */
-export type OpenOther = (name: string) => Cluster;
-
 /** What is needed of the meta server. */
 export interface OtherClusters {
   readonly core: Pick<MetaCore, "reign">;

@@ -7,10 +7,10 @@
 import { unlessAborted } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
-import type { Json } from "../../rows/json_values.ts";
+import { endingOf, type TaskError, type TaskView } from "../../api/responses.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { Needs } from "./needs.ts";
-import type { Listener, Outcome } from "./operations.ts";
+import type { Listener, Outcome } from "../../api/operations.ts";
 
 /** Running at a time: of all, and of one user. */
 const RUNNING_MAX = 64;
@@ -23,36 +23,6 @@ const memory = threadMemory.caches.adminResults;
 const NOTES_MAX = 100;
 /** An operation that is told to stop has so long to end in good order, ms. */
 const STOP_MS = 5000;
-
-/** Why an operation failed. */
-export interface TaskError {
-  /** Name of an error of docs/reference/errors.md, USAGE, or FAILED. */
-  readonly code: string;
-  /** Whether it may have been done all the same. */
-  readonly outcome: "not done" | "unknown";
-  readonly message: string;
-}
-
-/** A task as it is told. */
-export interface TaskView {
-  /** `null`: it was told when it ended, and is not kept. */
-  readonly id: string | null;
-  readonly operation: string;
-  readonly user: string;
-  readonly state: "running" | "done" | "failed";
-  /** Unix milliseconds; 0 = not yet. */
-  readonly started_at: number;
-  readonly ended_at: number;
-  /** In words, while it runs. */
-  readonly progress: string;
-  readonly notes: readonly string[];
-  /** False: the answer is no, as with a row that does not exist. */
-  readonly ok: boolean | null;
-  readonly completion: Outcome["completion"] | null;
-  readonly summary: string;
-  readonly result: Json;
-  readonly error: TaskError | null;
-}
 
 /** Runs an operation. */
 export type Work = (signal: AbortSignal, listener: Listener) => Promise<Outcome>;
@@ -125,21 +95,15 @@ export class Task {
   }
 
   get view(): TaskView {
-    const error = this.#error ?? null;
     return {
       id: this.id,
       operation: this.origin.operation,
       user: this.origin.user,
-      state: this.isRunning ? "running" : error === null ? "done" : "failed",
       started_at: this.#startedAt,
       ended_at: this.endedAt,
       progress: this.isRunning ? this.#progress : "",
       notes: [...this.#notes],
-      ok: this.#outcome?.isOk ?? null,
-      completion: this.#outcome?.completion ?? null,
-      summary: this.#outcome?.summary ?? "",
-      result: this.#outcome?.result ?? null,
-      error,
+      ...this.isRunning ? endingOf(undefined, undefined) : endingOf(this.#outcome, this.#error),
     };
   }
 }

@@ -115,7 +115,7 @@ export function metaHandlers(options: MetaPathOptions): Handlers<typeof META_ROU
 /** What there is below /api/v1. */
 async function operations(): Promise<Answer> {
   // Loads the whole shell: only at the first request.
-  const { OPERATIONS } = await importUnchanged(() => import("../admin/operations.ts"));
+  const { OPERATIONS } = await importUnchanged(() => import("../../api/operations.ts"));
   const rows = [...OPERATIONS].map(([name, { command }]) => [name, command.brief]);
   return { json: { description: "/api/v1/openapi.json", operations: Object.fromEntries(rows) } };
 }

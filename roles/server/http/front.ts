@@ -33,8 +33,8 @@ export const FRONT_LIMITS: FrontLimits = {
   idleMsMax: 60_000,
 };
 
-/** What proxies have: each who follows a table takes a connection, beside those of everybody else. */
-export const PROXY_FRONT_LIMITS: FrontLimits = { ...FRONT_LIMITS, connectionsMax: 1256 };
+/** The limits of a proxy, where each change feed and each row operation takes a connection. */
+export const PROXY_FRONT_LIMITS: FrontLimits = { ...FRONT_LIMITS, connectionsMax: 2256 };
 
 /** Who is at the other end of a connection. */
 export interface Caller {

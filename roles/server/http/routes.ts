@@ -194,6 +194,10 @@ export const PROXY_ROUTES = routes({
     access: "user",
     brief: "Clusters, with the error for each one that is unreachable",
   },
+  [API_PATH]: {
+    access: "everybody",
+    brief: "Row operations for programs in any language (docs/develop/http.md)",
+  },
   "/tables": {
     access: "user",
     brief: "Change feeds: /tables/NAME/changes returns the writes to a table " +

@@ -8,6 +8,7 @@ import { plainJson } from "../audit.ts";
 import { type Front, type FrontLimits, openFront } from "./front.ts";
 import type { Gate, Visit } from "./gate.ts";
 import { type Answer, problem, type Router } from "./route.ts";
+import { API_PATH } from "./routes.ts";
 
 /** A listening HTTP server. */
 export interface RunningHttp {
@@ -66,7 +67,7 @@ export async function serveHttp(
       ["", answer];
     const count = running.get(path) ?? 0;
     if (count >= (runningMax?.get(path) ?? RUNNING_MAX)) {
-      return respond(problem(503, "Too many concurrent requests"));
+      return respond(failure(path, "BUSY", "Too many concurrent requests"));
     }
     running.set(path, count + 1);
     try {
@@ -74,7 +75,7 @@ export async function serveHttp(
       return respond(request.headers.has("x-csrf-token") ? withoutPrompt(answered) : answered);
     } catch (error) {
       logger.error("HTTP request failed", { path: url.pathname, error });
-      return respond(problem(500, "The request failed; see the server's log"));
+      return respond(failure(path, "INTERNAL", "The request failed; see the server's log"));
     } finally {
       running.set(path, running.get(path)! - 1);
     }
@@ -103,6 +104,12 @@ export async function serveHttp(
   const { address } = front;
   const port = Number(address.slice(address.lastIndexOf(":") + 1));
   return { address, port, close: () => closing ??= close() };
+}
+
+/** Errors below {@link API_PATH} state their outcome. */
+function failure(area: string, code: "BUSY" | "INTERNAL", message: string): Answer {
+  const [status, outcome] = code === "BUSY" ? [503, "not done"] : [500, "unknown"];
+  return { status, json: { error: area === API_PATH ? { code, outcome, message } : message } };
 }
 
 /** A page that logs in by itself does not want the browser to ask for a password, too. */

@@ -14,21 +14,22 @@ const PROGRESS_MS = 200;
 
 /** A change in both forms. */
 function shown(context: Context, change: Exclude<Change, { kind: "progress" | "ready" }>) {
-  const { kind, hashKey, sortKey, old } = change;
+  const { kind, old } = change;
   const value = "value" in change ? change.value : undefined;
   const expiresAt = "expiresAt" in change ? change.expiresAt : undefined;
   const text = [
-    `${kind} ${context.show(hashKey)} : ${context.show(sortKey)}`,
+    `${kind} ${context.showKeys(change)}`,
     ...(value === undefined ? [] : [`=> ${context.show(value)}`]),
     ...(expiresAt === undefined ? [] : [`until ${new Date(expiresAt).toISOString()}`]),
     ...(old === undefined ? [] : [`was ${context.show(old)}`]),
   ];
-  return [changeJson(change), text.join(" ")] as const;
+  return [{ ...changeJson(change), ...context.jsonKeys(change) }, text.join(" ")] as const;
 }
 
 export const CHANGES_COMMAND: Command = {
   name: "changes",
   hasValues: true,
+  hasSortKeys: true,
   isLong: true,
   group: "data",
   brief: "Stream the table's change feed (change data capture) until Ctrl-C",

@@ -6,7 +6,7 @@ import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type PartitionConfig, StoreError, type TableRow } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
-import { formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
+import { formatBytes, type Json, renderPairs } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { Ranking, TOP_MAX } from "./top_rows.ts";
@@ -222,7 +222,7 @@ function answer(context: Context, args: Args, found: Findings, complete: boolean
   }
   const largest = found.top.rows;
   if (largest.length > 0) {
-    pairs.push(["top", largest.map((row) => ({ ...jsonKeys(row), bytes: row.score }))]);
+    pairs.push(["top", largest.map((row) => ({ ...context.jsonKeys(row), bytes: row.score }))]);
     texts.push(...largest.map((row) => `${context.showKeys(row)}, ${row.score} bytes`));
   }
   context.answer(Object.fromEntries(pairs), texts.join("\n"));

@@ -5,14 +5,16 @@
 import { counted } from "../../../src/base/format.ts";
 import { mergedByKey } from "../../../src/base/async.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
-import type { FullScanOptions, Table, TableRow } from "../../../src/client/mod.ts";
+import type { FullScanOptions, ListOptions, Table, TableRow } from "../../../src/client/mod.ts";
+import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
 import { lifeLeft } from "../life.ts";
+import { explainEmptyRange } from "../ordered_hints.ts";
 import { hashKeyBatches } from "../redis/key_reader.ts";
-import { type Json, jsonKeys } from "../render.ts";
+import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { HASH_KEY } from "./data.ts";
 import { boundedInt, START, STOP } from "./scan_flags.ts";
@@ -72,17 +74,36 @@ async function* hashKeyRows(
   if (mark !== undefined && mark.count !== 0) {
     throw new UsageProblem("--after is a cursor for a whole table, not for a hash key");
   }
-  const start = mark?.sortKey ?? args.bytes("start") ?? EMPTY;
+  const reverse = args.has("reverse");
+  const start = (reverse ? undefined : mark?.sortKey) ?? args.bytes("start") ?? EMPTY;
   const stop = args.bytes("stop") ?? EMPTY;
   const range = { start, startInclusive: mark === undefined, stop };
   const size = batchSize === undefined ? {} : { batchSize };
-  for await (
-    const rows of hashKeyBatches(table, hashKey, { ...range, ...size, returnExpireTs: true })
-  ) {
+  const end = mark?.sortKey ?? (stop.length === 0 ? undefined : stop);
+  const batches = reverse
+    ? descendingBatches(table, hashKey, { start, end, limit: batchSize })
+    : hashKeyBatches(table, hashKey, { ...range, ...size, returnExpireTs: true });
+  for await (const rows of batches) {
     for (const row of rows) {
       yield { row, mark: { count: 0, index: 0, hashKey, sortKey: row.sortKey } };
     }
   }
+}
+
+async function* descendingBatches(
+  table: Table,
+  hashKey: Uint8Array,
+  range: ListOptions,
+): AsyncGenerator<TableRow[]> {
+  let cursor: string | undefined;
+  do {
+    const page = await table.list(hashKey, { ...range, reverse: true, cursor });
+    yield page.rows.map((row) => {
+      const expireTs = row.expiresAt === undefined ? 0 : secondsSince2016(row.expiresAt);
+      return { ...row, hashKey, expireTs };
+    });
+    cursor = page.cursor;
+  } while (cursor !== undefined);
 }
 
 /**
@@ -151,6 +172,7 @@ export const PAGE_COMMAND: Command = {
     ),
     option("-n, --max_count", "int", `Rows per page, 1 to ${MOST}`, { default: String(USUAL) }),
     option("--after", "text", "Cursor returned with the previous page"),
+    option("-r, --reverse", "bool", "List the rows of a hash key in descending order"),
     option("--value_bytes", "int", "Maximum number of bytes to print per value", {
       default: "all",
     }),
@@ -162,6 +184,7 @@ export const PAGE_COMMAND: Command = {
     const text = args.text("after") ?? "";
     const mark = text === "" ? undefined : readMark(text);
     const { rows, next } = await readPage(context, args, mark, { most, valueBytes });
+    if (rows.length === 0) await explainEmptyRange(context, args);
     const shown = rows.map((row) => describe(context, row));
     const value = { rows: shown.map(([json]) => json), next: next && writeMark(next) };
     context.answer(value, shown.map(([, line]) => line).join("\n"));
@@ -191,6 +214,9 @@ async function readPage(
   if (hashKey === undefined && ["start", "stop"].some((name) => args.bytes(name)?.length)) {
     throw new UsageProblem("A range of sort keys requires a hash key");
   }
+  if (hashKey === undefined && args.has("reverse")) {
+    throw new UsageProblem("--reverse requires a hash key");
+  }
   const countNow = async () => (await context.admin.tableConfig(table.name)).partitionCount;
   const count = hashKey === undefined ? await countNow() : 0;
   const found = hashKey === undefined
@@ -217,7 +243,7 @@ async function readPage(
 function describe(context: Context, row: PageRow): readonly [Json, string] {
   const { value, expireTs = 0, shown } = row;
   const ttl = lifeLeft(expireTs, context.table.now()) || -1;
-  const json = { ...jsonKeys(row), value: jsonBytes(shown), bytes: value.length, ttl };
+  const json = { ...context.jsonKeys(row), value: jsonBytes(shown), bytes: value.length, ttl };
   const rest = shown.length < value.length ? "..." : "";
   const name = context.showKeys(row);
   const life = ttl < 0 ? "" : `, ttl ${ttl}`;

@@ -7,9 +7,10 @@ import { readDuration } from "../../../src/config/field.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { type Json, jsonKeys } from "../render.ts";
+import type { Json } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { lifeLeft } from "../life.ts";
+import { explainEmptyRange, refuseTextBounds } from "../ordered_hints.ts";
 import { HASH_KEY } from "./data.ts";
 import {
   boundedInt,
@@ -100,6 +101,7 @@ async function printScan(
       else await writer.row(shown);
       if (writer.count >= max) break;
     }
+    if (writer.count === 0) await explainEmptyRange(context, args);
   } finally {
     await writer.end(
       `${counted(writer.count, "row")}${context.signal.aborted ? ", interrupted" : ""}`,
@@ -112,7 +114,7 @@ function detailedRow(context: Context, row: ShownRow, expireTs = 0): [Json, stri
   const { value } = row;
   const ttl = lifeLeft(expireTs, context.table.now()) || -1;
   const json = {
-    ...jsonKeys(row),
+    ...context.jsonKeys(row),
     ...(value === undefined ? {} : { value: jsonBytes(value) }),
     ttl,
   };
@@ -169,11 +171,13 @@ const multiGetRange: Command = {
       `${counted(rows.length, "row")}${complete ? "" : "; stopped at a limit"}`,
       complete,
     );
+    if (rows.length === 0) await explainEmptyRange(context, args);
   },
 };
 
 const multiGetSortKeys: Command = {
   name: "multi_get_sortkeys",
+  hasSortKeys: true,
   group: "data",
   brief: "Print the sort keys of a hash key, from one snapshot",
   examples: ["multi_get_sortkeys user:1 -n 100"],
@@ -217,6 +221,7 @@ const multiDelRange: Command = {
   async run(context, args) {
     refuseEmptyPatterns(args);
     await refusePartialRange(context, args.needBytes("hash_key"), rangeOf(args));
+    await refuseTextBounds(context, args);
     let removed = 0;
     const progress = context.progress(0);
     const total = await context.table.multiDelRange(args.needBytes("hash_key"), rangeOf(args), {

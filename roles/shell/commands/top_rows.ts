@@ -6,7 +6,7 @@ import type { TableRow } from "../../../src/client/mod.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
-import { formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
+import { formatSeconds, formatTime, type Json } from "../render.ts";
 import {
   boundedInt,
   filtersValues,
@@ -194,7 +194,7 @@ function answer(context: Context, order: Order, { rows }: Ranking, isRedis: bool
     const key = isRedis ? headName(row) : undefined;
     return {
       text: `${key ? showName(context, key) : context.showKeys(row)}, ${text}`,
-      json: { ...jsonKeys(row), ...key && jsonName(key), [name]: value },
+      json: { ...context.jsonKeys(row), ...key && jsonName(key), [name]: value },
     };
   });
   context.answer(told.map(({ json }) => json), told.map(({ text }) => text).join("\n"));

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ChangeStreams, STREAMS_MAX } from "../../../../roles/proxy/change_streams.ts";
+import { UserClients } from "../../../../roles/proxy/user_clients.ts";
 import { systemClock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { AccessBook } from "../../../../src/rpc/identity/access_book.ts";
@@ -26,12 +27,13 @@ Deno.test("A request for changes is answered, however its table and its user are
   const address = await server.listen("127.0.0.1:0");
   const guest = { key: "user ada", from: "", csrfToken: "", who: () => TRUSTED };
   const gate = { enter: () => Promise.resolve(guest) };
-  const streams = new ChangeStreams({
+  const clients = new UserClients({
     clock: systemClock,
     address: () => address,
     tls: undefined,
     gate,
   });
+  const streams = new ChangeStreams(clients);
   const statusOf = async (path: string, authorization: string) => {
     const url = new URL(`http://localhost/tables/${path}/changes`);
     const request = new Request(url, { headers: { authorization } });
@@ -46,7 +48,7 @@ Deno.test("A request for changes is answered, however its table and its user are
     assert.equal(await statusOf("%zz", `Basic ${ada}`), 400);
     assert.equal(await statusOf("t", "Bearer abc"), 401);
   } finally {
-    await streams.close();
+    await clients.close();
     await server.close(0);
   }
 });
@@ -73,12 +75,13 @@ Deno.test("Who leaves before a table says anything makes room for others", async
   });
   const address = await server.listen("127.0.0.1:0");
   const here = { key: "here", from: "", csrfToken: "", who: () => TRUSTED };
-  const streams = new ChangeStreams({
+  const clients = new UserClients({
     clock: systemClock,
     address: () => address,
     tls: undefined,
     gate: { enter: () => Promise.resolve(here) },
   });
+  const streams = new ChangeStreams(clients);
   try {
     const url = new URL("http://localhost/tables/t/changes");
     const ask = async (gone: AbortSignal) => {
@@ -97,7 +100,7 @@ Deno.test("Who leaves before a table says anything makes room for others", async
     second.abort();
     assert.doesNotMatch(await next, /Too many/);
   } finally {
-    await streams.close();
+    await clients.close();
     await server.close(0);
   }
 });

@@ -1,6 +1,6 @@
 // Operations over HTTP: every one that is served, with arguments made from its declaration.
 
-import { OPERATIONS, type Parameter } from "../../../../roles/meta/admin/operations.ts";
+import { OPERATIONS, type Parameter } from "../../../../roles/api/operations.ts";
 import type { Table } from "./rule.ts";
 
 /** An operation with its arguments. */

@@ -1,8 +1,8 @@
 // The description for programs: whole, and true to what the commands declare.
 
 import assert from "node:assert/strict";
-import { describeApi } from "../../../../../roles/meta/admin/openapi.ts";
-import { OPERATIONS } from "../../../../../roles/meta/admin/operations.ts";
+import { describeApi } from "../../../../../roles/api/openapi.ts";
+import { OPERATIONS } from "../../../../../roles/api/operations.ts";
 import { COMMANDS } from "../../../../../roles/shell/commands/all.ts";
 
 // deno-lint-ignore no-explicit-any

@@ -1,7 +1,7 @@
 // The paths below /api/v1 of a meta server in this process, as programs and browsers ask for them.
 
 import assert from "node:assert/strict";
-import { describeApi } from "../../../../../roles/meta/admin/openapi.ts";
+import { describeApi } from "../../../../../roles/api/openapi.ts";
 import { AdminApi } from "../../../../../roles/meta/admin/api.ts";
 import type { AuditEntry } from "../../../../../roles/server/audit.ts";
 import { httpAudit } from "../../../../../roles/server/audit.ts";

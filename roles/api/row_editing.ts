@@ -2,13 +2,13 @@
 // and its expiry time are those that the caller has read. docs/reference/admin-api.md, "Editing a row".
 
 import { createHash } from "node:crypto";
-import type { TableRow, TransactionSetOptions } from "../../../src/client/mod.ts";
-import { type Json, jsonBytes } from "../../rows/json_values.ts";
-import { HASH_KEY, row, SORT_KEY } from "../../shell/commands/data.ts";
-import type { Context } from "../../shell/context.ts";
-import { type Args, type Command, option } from "../../shell/declare.ts";
-import { refuseEncoded, refuseMembers } from "../../shell/redis/row_guard.ts";
-import { UsageProblem } from "../../shell/words.ts";
+import type { TableRow, TransactionSetOptions } from "../../src/client/mod.ts";
+import { type Json, jsonBytes } from "../rows/json_values.ts";
+import { HASH_KEY, row, SORT_KEY } from "../shell/commands/data.ts";
+import type { Context } from "../shell/context.ts";
+import { type Args, type Command, option } from "../shell/declare.ts";
+import { refuseEncoded, refuseMembers } from "../shell/redis/row_guard.ts";
+import { UsageProblem } from "../shell/words.ts";
 
 async function readRow({ table }: Context, args: Args): Promise<TableRow | undefined> {
   const key = { hashKey: args.needBytes("hash_key"), sortKey: args.needBytes("sort_key") };

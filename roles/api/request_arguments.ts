@@ -1,22 +1,34 @@
-// The JSON object that a program sends. Invariants: a body costs no more than its bytes, however it is nested; digits of
-// numbers stay, because identifiers of 64 bits are keys.
+// The arguments that a program sends: a JSON object, or a query string. Invariants: a body costs no more than its bytes,
+// however it is nested; numbers keep their digits and query parameters their bytes, because both can be keys.
 
-import { concatBytes } from "../../../src/base/bytes.ts";
-import type { Answer } from "../../server/http/route.ts";
+import { Buffer } from "node:buffer";
+import { concatBytes, fromUtf8 } from "../../src/base/bytes.ts";
+import { parseExactJson } from "../rows/json_values.ts";
+import { Refused } from "./responses.ts";
 
 /** Arguments are texts, numbers, lists of them, and {"base64": ...}. */
 const LEVELS_MAX = 16;
 
 const BODY_BYTES_MAX = 24 * 1024 * 1024;
 
-/** Ends the way of a request with an answer. */
-export class Refused extends Error {
-  readonly answer: Answer;
+/** The parameters of a query string as bytes. A repeated parameter is a list. URLSearchParams would corrupt binary keys. */
+export function queryArguments({ search }: URL): Record<string, Uint8Array | Uint8Array[]> {
+  const pairs = search.slice(1).split("&").filter((pair) => pair !== "").map((pair) => {
+    const [name, ...value] = pair.split("=");
+    return { name: fromUtf8(percentDecoded(name!)), value: percentDecoded(value.join("=")) };
+  });
+  return Object.fromEntries(
+    Array.from(Map.groupBy(pairs, ({ name }) => name), ([name, all]) => {
+      return [name, all.length === 1 ? all[0]!.value : all.map(({ value }) => value)];
+    }),
+  );
+}
 
-  constructor(status: number, code: string, message: string, more = {}) {
-    super(message);
-    this.answer = { status, json: { error: { code, outcome: "not done", message, ...more } } };
-  }
+/** A parsed URL contains only ASCII. */
+function percentDecoded(text: string): Uint8Array {
+  const latin1 = text.replaceAll("+", " ")
+    .replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)));
+  return new Uint8Array(Buffer.from(latin1, "latin1"));
 }
 
 /** The object of a body; none is an empty one. @throws {Refused} */
@@ -35,10 +47,8 @@ export async function readBody(
     throw new Refused(400, "USAGE", `The body is nested more than ${LEVELS_MAX} levels deep`);
   }
   try {
-    const value: unknown = JSON.parse(text, withDigits);
-    if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-      return value as Record<string, unknown>;
-    }
+    const value: unknown = parseExactJson(text);
+    if (text.trimStart().startsWith("{")) return value as Record<string, unknown>;
   } catch {
     // Said below.
   }
@@ -82,9 +92,4 @@ function isDeeper(text: string, levelsMax: number): boolean {
     if (levels > levelsMax) return true;
   }
   return false;
-}
-
-/** 248480010225057793 is no number of JavaScript, and 1.10 would lose its zero. */
-function withDigits(_: string, value: unknown, context?: { readonly source: string }): unknown {
-  return typeof value !== "number" || Number.isSafeInteger(value) ? value : context!.source;
 }

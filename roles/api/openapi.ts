@@ -1,8 +1,15 @@
 // The description of the API in the form of OpenAPI 3.1, made from the declarations of the commands: programs make
 // clients of it, and people read it in their tools. docs/reference/admin-api.md, "OpenAPI".
 
-import type { Flag, Positional, Shape } from "../../shell/declare.ts";
-import { forPrograms, type Operation, OPERATIONS, type Parameter } from "./operations.ts";
+import type { Flag, Positional, Shape } from "../shell/declare.ts";
+import { SORT_KEY_ARGUMENTS } from "../shell/sort_key_arguments.ts";
+import {
+  DATA_OPERATIONS,
+  forPrograms,
+  type Operation,
+  OPERATIONS,
+  type Parameter,
+} from "./operations.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -18,6 +25,7 @@ function json(schema: Schema): Schema {
 
 const TEXT: Schema = { type: "string" };
 const BYTES: Schema = ref("schemas/Bytes");
+const SORT_KEY: Schema = ref("schemas/SortKey");
 
 /** Titles of the groups of commands. */
 const TAGS: Readonly<Record<string, string>> = {
@@ -39,7 +47,12 @@ function schemaOf({ declared, isArgument, isRequired }: Parameter): Schema {
   const usual = isRequired ? undefined : (declared as Flag).default;
   const description = usual === undefined ? brief : `${brief} (default: ${usual})`;
   const isYesNo = choices?.join() === "true,false";
-  const one: Schema = type === "bool" || isYesNo
+  const { objects } = declared as Positional;
+  const one: Schema = objects !== undefined
+    ? { anyOf: [resultOf(objects), TEXT] }
+    : type === "bytes" && SORT_KEY_ARGUMENTS.has(declared.name)
+    ? SORT_KEY
+    : type === "bool" || isYesNo
     ? { type: "boolean", ...usual === "true" && { default: true } }
     : type === "int"
     ? { type: "integer" }
@@ -74,7 +87,9 @@ function resultOf(shape: Shape): Schema {
     return shape.endsWith("?") ? { anyOf: [value, { type: "null" }] } : value;
   }
   if (isList(shape)) return { type: "array", items: resultOf(shape[0]) };
-  const properties = Object.entries(shape).map(([name, value]) => [name, resultOf(value)]);
+  const properties = Object.entries(shape).map(([name, value]) => {
+    return [name, name === "sort_key" ? SORT_KEY : resultOf(value)];
+  });
   return { type: "object", properties: Object.fromEntries(properties) };
 }
 
@@ -111,7 +126,7 @@ const RESPONSES: Schema = {
   ...REFUSED,
 };
 
-function postOf(operation: Operation): Schema {
+function postOf(operation: Operation, hasTasks: boolean): Schema {
   const { command } = operation;
   const { name, brief, details = [], examples = [], flags = [], group, confirm } = command;
   const left = flags.filter(({ name }) =>
@@ -135,7 +150,7 @@ function postOf(operation: Operation): Schema {
     summary: forPrograms(brief, operation),
     ...(lines.length === 0 ? {} : { description: lines.join("\n") }),
     tags: [TAGS[group] ?? group],
-    parameters: [
+    parameters: !hasTasks ? [] : [
       ref("parameters/Prefer"),
       ...(command.changes === true
         ? ["IdempotencyKey", "IfMatch"].map((name) => (ref(`parameters/${name}`)))
@@ -225,6 +240,10 @@ const COMPONENTS: Schema = {
       type: "object",
       required: ["error"],
       properties: { error: ref("schemas/Error") },
+    },
+    SortKey: {
+      description: "Bytes, or with the argument ordered, an ordered key or a tuple",
+      anyOf: [BYTES, { type: ["array", "number", "boolean", "object"] }],
     },
     Bytes: {
       description: "UTF-8 text, or binary data in base64",
@@ -344,13 +363,22 @@ const OTHER_PATHS: Schema = {
   },
 };
 
-/** The whole description. */
+/** The API of a meta server. */
 export function describeApi(version: string): Schema {
-  const operations = [...OPERATIONS.values()].map((operation) => [
+  return describe(version, OPERATIONS, true);
+}
+
+/** The API of a proxy. */
+export function describeDataApi(version: string): Schema {
+  return describe(version, DATA_OPERATIONS, false);
+}
+
+function describe(version: string, served: typeof OPERATIONS, hasTasks: boolean): Schema {
+  const operations = [...served.values()].map((operation) => [
     `/${operation.command.name}`,
     {
       ...(operation.command.changes === true ? {} : { get: getOf(operation) }),
-      post: postOf(operation),
+      post: postOf(operation, hasTasks),
     },
   ]);
   return {
@@ -358,8 +386,9 @@ export function describeApi(version: string): Schema {
     info: { title: "pegasus", version, license: { name: "Apache-2.0", identifier: "Apache-2.0" } },
     servers: [{ url: "/api/v1" }],
     security: [{ password: [] }, { token: [] }, {}],
-    tags: [...Object.values(TAGS), "Session", "Tasks"].map((name) => ({ name })),
-    paths: { ...Object.fromEntries(operations), ...OTHER_PATHS },
+    tags: (hasTasks ? [...Object.values(TAGS), "Session", "Tasks"] : [TAGS["data"]])
+      .map((name) => ({ name })),
+    paths: { ...Object.fromEntries(operations), ...hasTasks && OTHER_PATHS },
     components: COMPONENTS,
   };
 }

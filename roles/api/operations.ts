@@ -2,13 +2,13 @@
 // terminal and without files. Invariants: whatever is declared as a command of a cluster is here, without a line for it;
 // nothing of it reads or writes a file of this machine. docs/reference/admin-api.md, "Operations".
 
-import { concatBytes, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
-import type { Cluster } from "../../../src/client/mod.ts";
-import { suggestion } from "../../../src/config/suggest.ts";
-import { fromBase64, type Json, jsonBytes } from "../../rows/json_values.ts";
-import { COMMANDS } from "../../shell/commands/all.ts";
-import { Connections } from "../../shell/connections.ts";
-import { Context, type Output, type ShellState } from "../../shell/context.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import type { Cluster } from "../../src/client/mod.ts";
+import { suggestion } from "../../src/config/suggest.ts";
+import { type Json, jsonBytes } from "../rows/json_values.ts";
+import { COMMANDS } from "../shell/commands/all.ts";
+import { Connections } from "../shell/connections.ts";
+import { Context, type Output, type ShellState } from "../shell/context.ts";
 import {
   type Args,
   type Command,
@@ -17,11 +17,12 @@ import {
   namedArgs,
   ownFlags,
   type Positional,
-} from "../../shell/declare.ts";
-import type { CommandFiles } from "../../shell/io.ts";
-import { rowObjects } from "../../shell/render.ts";
-import { UsageProblem, type Word } from "../../shell/words.ts";
-import type { OpenOther } from "./other_clusters.ts";
+} from "../shell/declare.ts";
+import type { CommandFiles } from "../shell/io.ts";
+import { rowObjects } from "../shell/render.ts";
+import { UsageProblem, type Word } from "../shell/words.ts";
+import { wordOf } from "../shell/json_words.ts";
+import { SORT_KEY_ARGUMENTS } from "../shell/sort_key_arguments.ts";
 import { ROW_EDITING_COMMANDS } from "./row_editing.ts";
 
 /** Groups of the commands of the shell that are for a cluster; the others are for the shell itself and for files. */
@@ -38,6 +39,9 @@ const TOO_LARGE =
   "The result is larger than 16 MiB: request less, or use the shell, which can write it to a file";
 /** Stands for the file of a command that gets or gives its content. */
 const INLINE: Word = { bytes: utf8("-"), text: "-", quoted: true };
+
+/** Opens another cluster by its name; the caller closes it. @throws {StoreError} */
+export type OpenOther = (name: string) => Cluster;
 
 /** One argument of an operation. */
 export interface Parameter {
@@ -111,6 +115,11 @@ export const OPERATIONS: ReadonlyMap<string, Operation> = new Map(
   }),
 );
 
+/** The operations that a proxy serves. It has a path of its own for change feeds. */
+export const DATA_OPERATIONS: ReadonlyMap<string, Operation> = new Map(
+  [...OPERATIONS].filter(([name, { command }]) => command.group === "data" && name !== "changes"),
+);
+
 /** Replaces the shell's spelling of options and arguments in a text by their names in the API. */
 export function forPrograms(text: string, { parameters }: Operation): string {
   const plain = text.replace(/(^|\. )Ctrl-C(?! or )/g, "$1Cancelling").replaceAll(
@@ -142,6 +151,7 @@ export function readArguments(
     isResult === true
   )
     .map((declared) => ({ declared, words: [INLINE] }));
+  const isOrdered = !isNo("ordered", given["ordered"] ?? false);
   for (const [name, value] of Object.entries(given)) {
     const parameter = parameters.find((one) => one.name === name);
     if (parameter === undefined) throw unknownArgument(name, parameters);
@@ -149,7 +159,7 @@ export function readArguments(
     if (value === null || (declared.type === "bool" && isNo(name, value))) continue;
     if (declared.type === "bool") values.push({ declared, words: [] });
     else if (declared.content === undefined) {
-      values.push({ declared, words: wordsOf(name, value, declared) });
+      values.push({ declared, words: wordsOf(name, value, declared, isOrdered) });
     } else {
       content = wordOf(name, value).bytes;
       values.push({ declared, words: [INLINE] });
@@ -172,29 +182,34 @@ function unknownArgument(name: string, parameters: readonly Parameter[]): UsageP
 }
 
 /** @throws {UsageProblem} If it is neither yes nor no */
-function isNo(name: string, value: unknown): boolean {
+function isNo(name: string, given: unknown): boolean {
+  const value = given instanceof Uint8Array ? fromUtf8(given) : given;
   if (value === true || value === "true" || value === "") return false;
   if (value === false || value === "false") return true;
   throw new UsageProblem(`"${name}" is ${JSON.stringify(value)}, expected true or false`);
 }
 
-function wordsOf(name: string, value: unknown, declared: Positional | Flag): Word[] {
-  if (!Array.isArray(value)) return [wordOf(name, value)];
+function wordsOf(
+  name: string,
+  value: unknown,
+  declared: Positional | Flag,
+  isOrdered: boolean,
+): Word[] {
+  const { rest, objects } = declared as Positional;
+  const hasSortKeys = SORT_KEY_ARGUMENTS.has(name);
+  const mayBeNested = objects !== undefined || (isOrdered && hasSortKeys);
+  if (!Array.isArray(value)) return [wordOf(name, value, mayBeNested)];
+  if (rest === true) return value.map((one) => wordOf(name, one, mayBeNested));
+  // A repeated query parameter is not a tuple.
+  if (mayBeNested && !(value[0] instanceof Uint8Array)) return [wordOf(name, value, true)];
+  if (declared.type === "bytes" && value.length !== 1) {
+    const hint = hasSortKeys && !isOrdered ? "; an ordered key needs --ordered" : "";
+    throw new UsageProblem(`"${name}" takes one value${hint}`);
+  }
   const words = value.map((one) => wordOf(name, one));
-  const isRest = "rest" in declared && declared.rest === true;
-  if (isRest || words.some(({ text }) => text.includes(","))) return words;
+  if (words.length === 1 || words.some(({ text }) => text.includes(","))) return words;
   // Lists are written with commas at the prompt.
   return [wordOf(name, words.map(({ text }) => text).join(","))];
-}
-
-/** Text, a number, yes or no as they are typed; {"base64": ...} for bytes that are no text. */
-function wordOf(name: string, value: unknown): Word {
-  if (typeof value === "string") return { bytes: utf8(value), text: value, quoted: true };
-  if (typeof value === "number" || typeof value === "boolean") return wordOf(name, String(value));
-  const { base64 } = (value ?? {}) as { readonly base64?: unknown };
-  const bytes = typeof base64 === "string" ? fromBase64(base64) : undefined;
-  if (bytes !== undefined) return { bytes, text: fromUtf8(bytes), quoted: true };
-  throw new UsageProblem(`"${name}" must be a string, a number, true, false or {"base64": "..."}`);
 }
 
 /** What a command is run with. */
@@ -353,8 +368,7 @@ function contextOf(command: Command, options: RunOptions, result: Result): Conte
   };
   const files = filesOf(options.content, result);
   const context = new OperationContext(files, result, state, new NamedClusters(options), signal);
-  context.compression = args.has("zstd") ? "zstd" : "none";
-  context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
+  context.takeOptions(command, args);
   context.reportsNotes = command.changes === true || command.isLong === true;
   context.ask = () => Promise.reject(new UsageProblem("<mutations> is missing"));
   context.askSecret = () => Promise.reject(new UsageProblem("--password_file is missing"));
