@@ -55,7 +55,7 @@ Deno.test("the scripts export, import and restart a cluster", async () => {
     const shell = (commands: string) => terminal.paste(`deno task shell -e "${commands}"`);
     await shell("create orders -p 3; use orders; set o1 a 'x y'; set o2 b z");
     const rights = "replica_access_controller.read_users ann,bob";
-    await shell(`use orders; set_app_envs business.info '"a", b=c' default_ttl 60 ${rights}`);
+    await shell(`use orders; set_app_envs business.info '\\"a\\", b=c' default_ttl 60 ${rights}`);
     await shell("use orders; set_app_envs replica.deny_client_request reconfig*write");
     await shell("create carts -p 2 -e redis.types=all,redis.slots=true");
     await shell("create jobs -p 1 -e redis.types=all,redis.colocate=bull:*:,rq:");

@@ -33,7 +33,7 @@ while read -r table partitions replicas; do
     create $table -p $partitions -r $replicas -e '$rights$redis'
     use $table
     ${types:+set_app_envs $types}
-    import \"$dir/$table.jsonl\"
+    import \"$dir/$table.jsonl\" --stored
     ${others:+set_app_envs $others}
   " < /dev/null
 done < "$dir/tables.txt"
