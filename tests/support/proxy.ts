@@ -14,6 +14,7 @@ export interface TestProxy {
   readonly address: string;
   /** "http://host:port". */
   readonly http: string;
+  readonly pid: number;
   /** Changes a setting as an operator would. */
   set(name: string, value: string): Promise<void>;
   /** What a path answers. */
@@ -57,6 +58,7 @@ export async function withProxy(
     await story({
       address,
       http,
+      pid: child.pid,
       async set(name, value) {
         const headers = { authorization: `Bearer ${TOKEN}` };
         const args = new URLSearchParams({ [name]: value });
