@@ -16,7 +16,6 @@ import { tlsProblem } from "../../../../src/rpc/identity/certificates.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { loadSettings } from "../../../../src/config/load.ts";
 import { defaultSettings } from "../../../support/default_settings.ts";
-import { OPEN } from "../../../../src/rpc/identity/security.ts";
 import { openLog } from "../../../../src/observe/log.ts";
 import { loggerOf, SILENT } from "../../../../src/observe/logger.ts";
 import { Rank } from "../../../../src/schema/access.ts";
