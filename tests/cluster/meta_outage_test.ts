@@ -127,7 +127,7 @@ Deno.test(
     }),
 );
 
-Deno.test("a drop completes while a primary hangs, because the other servers are witnesses", async () => {
+Deno.test("a forced drop completes while a primary hangs, because the other servers are witnesses", async () => {
   await withCluster({ replicas: 3, settings: { "degraded-servers": "off" } }, async (cluster) => {
     await cluster.waitForNodes(3);
     await cluster.createTable("t", 1, 1);
@@ -136,7 +136,7 @@ Deno.test("a drop completes while a primary hangs, because the other servers are
     const name = ["r1", "r2", "r3"].find((name) => cluster.addressOf(name) === primary)!;
     Deno.kill(cluster.pidOf(name), "SIGSTOP");
     try {
-      await client.admin.dropTable("t");
+      await client.admin.dropTable("t", { force: true });
       await assert.rejects(client.admin.tableConfig("t"), { code: Err.APP_NOT_EXIST });
     } finally {
       await cluster.kill(name);

@@ -100,7 +100,7 @@ async function missLeader(meta: Server, [first, , alone]: Server[], cut: () => v
     await waitFor(async () => await served() === 2);
     cut();
     await client.admin.renameTable("renamed", "other");
-    await client.admin.dropTable("dropped");
+    await client.admin.dropTable("dropped", { force: true });
     assert.equal(await served(), 0);
     await meta.kill();
     const logOf = (server: Server) => Deno.readTextFileSync(server.log);
