@@ -247,7 +247,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     name: "M122 a switch does not see that partitions were split",
     file: "roles/meta/regions/own_servers.ts",
     test: "tests/integration/region_driver_test.ts",
-    edits: [["(!isTold || areWhole(holders));", "(isTold || areWhole(holders) || true);"]],
+    edits: [["areWhole([...spread.values()]);", "(areWhole([...spread.values()]) || true);"]],
   },
   {
     name: "M123 whatever was a copy once is one of this table",
