@@ -10,7 +10,7 @@ import {
   QueryDup,
   SwitchDup,
 } from "../../src/schema/messages/regions_rpc.ts";
-import { DropTable, QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
+import { DropTable, QueryConfig, UpdateTableEnvs } from "../../src/schema/messages/meta_rpc.ts";
 import { dupEnv } from "../../src/schema/dup_records.ts";
 import { indexOf } from "../../src/base/ids.ts";
 import { type Region, withRegions } from "../unit/roles/meta/regions/region.ts";
