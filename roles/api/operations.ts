@@ -10,6 +10,7 @@ import { COMMANDS } from "../shell/commands/all.ts";
 import { Connections } from "../shell/connections.ts";
 import { Context, type Output, type ShellState } from "../shell/context.ts";
 import {
+  applyOptions,
   type Args,
   type Command,
   type Flag,
@@ -368,7 +369,7 @@ function contextOf(command: Command, options: RunOptions, result: Result): Conte
   };
   const files = filesOf(options.content, result);
   const context = new OperationContext(files, result, state, new NamedClusters(options), signal);
-  context.takeOptions(command, args);
+  applyOptions(context, command, args);
   context.reportsNotes = command.changes === true || command.isLong === true;
   context.ask = () => Promise.reject(new UsageProblem("<mutations> is missing"));
   context.askSecret = () => Promise.reject(new UsageProblem("--password_file is missing"));

@@ -19,7 +19,6 @@ import {
 import { jsonBytes, jsonText } from "../rows/json_values.ts";
 import { looksOrdered, orderedJson } from "../rows/ordered_json.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { type Args, type Command, takesOrderedKeys } from "./declare.ts";
 
 /** What lasts from one command to the next. */
 export interface ShellState {
@@ -90,7 +89,7 @@ export class Context {
   /** How the values of the table are stored. */
   compression: "none" | "zstd" = "none";
   /** How sort keys are shown. "suggest" shows bytes, and names --ordered at the first key that looks ordered. */
-  #sortKeys: "bytes" | "suggest" | "ordered" = "bytes";
+  sortKeys: "bytes" | "suggest" | "ordered" = "bytes";
   /** Asks the user at the terminal; `undefined`: there is none. */
   ask: (question: string) => Promise<string | undefined> = () => Promise.resolve(undefined);
   /** Asks for something that is not shown while it is typed; `undefined` = there is no user at the terminal. */
@@ -108,13 +107,6 @@ export class Context {
     this.state = state;
     this.connections = connections;
     this.signal = signal;
-  }
-
-  /** Applies the options that many commands share. */
-  takeOptions(command: Command, args: Args): void {
-    this.compression = args.has("zstd") ? "zstd" : "none";
-    this.tableOverride = command.needsTable === true ? args.text("table") : undefined;
-    if (takesOrderedKeys(command)) this.#sortKeys = args.has("ordered") ? "ordered" : "suggest";
   }
 
   get json(): boolean {
@@ -270,7 +262,7 @@ export class Context {
   /** The result can be typed back as the same key. */
   #showSortKey(sortKey: Uint8Array): string {
     this.noticeSortKey(sortKey);
-    if (this.#sortKeys !== "ordered") return this.show(sortKey);
+    if (this.sortKeys !== "ordered") return this.show(sortKey);
     const json = orderedJson(sortKey);
     if (typeof json !== "string") return jsonText(json);
     return this.show(utf8(/^["[{]|^$/.test(json) ? jsonText(json) : json));
@@ -278,14 +270,14 @@ export class Context {
 
   /** The keys of a row for programs. */
   jsonKeys({ hashKey, sortKey }: ShownRow): Record<string, Json> {
-    const shown = this.#sortKeys === "ordered" ? orderedJson(sortKey) : jsonBytes(sortKey);
+    const shown = this.sortKeys === "ordered" ? orderedJson(sortKey) : jsonBytes(sortKey);
     return { hash_key: jsonBytes(hashKey), sort_key: shown };
   }
 
   /** Suggests --ordered once, if a stored sort key looks like an ordered key. */
   noticeSortKey(sortKey: Uint8Array): void {
-    if (this.#sortKeys !== "suggest" || !looksOrdered(sortKey)) return;
-    this.#sortKeys = "bytes";
+    if (this.sortKeys !== "suggest" || !looksOrdered(sortKey)) return;
+    this.sortKeys = "bytes";
     this.warn(
       `The sort keys look like ordered keys, such as ${jsonText(orderedJson(sortKey))}: ` +
         "the option --ordered shows and accepts them as JSON",

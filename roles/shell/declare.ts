@@ -162,11 +162,18 @@ const ORDERED_FLAG = option(
 const WATCHED: readonly Command["group"][] = ["cluster", "tables", "stats", "data"];
 
 /** Whether a command has the option --ordered. */
-export function takesOrderedKeys(command: Command): boolean {
+function takesOrderedKeys(command: Command): boolean {
   const { group, hasSortKeys, positionals = [], flags = [] } = command;
   const isKey = ({ name }: Positional | Flag): boolean => SORT_KEY_ARGUMENTS.has(name);
   return (group === "data" || group === "bulk") &&
     (hasSortKeys === true || positionals.some(isKey) || flags.some(isKey));
+}
+
+/** Applies the options that many commands share. */
+export function applyOptions(context: Context, command: Command, args: Args): void {
+  context.compression = args.has("zstd") ? "zstd" : "none";
+  context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
+  if (takesOrderedKeys(command)) context.sortKeys = args.has("ordered") ? "ordered" : "suggest";
 }
 
 /** Flags that the command itself declares, or has because of what it is. */
@@ -220,9 +227,14 @@ export class Args {
     }
   }
 
-  /** Replaces one value of a name. */
-  replace(name: string, position: number, word: Word): void {
-    this.#values.get(name)![position] = word;
+  /** With --ordered, replaces each sort key by its stored form. @throws {UsageProblem} */
+  encodeSortKeys(): void {
+    if (!this.has("ordered")) return;
+    const filter = this.text("sort_key_filter_type");
+    if (this.has("sort_key_filter_pattern") && filter !== "prefix" && filter !== "exact") {
+      throw new UsageProblem("With --ordered, --sort_key_filter_type must be prefix or exact");
+    }
+    for (const [name, words] of this.#values) this.#values.set(name, encodeSortKeys(name, words));
   }
 
   /** Sets a flag without a value. */
@@ -305,7 +317,7 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
     if (positional.rest !== true) position++;
   }
   needPositionals(command, args);
-  encodeSortKeys(args);
+  args.encodeSortKeys();
   return args;
 }
 
@@ -347,7 +359,7 @@ export function namedArgs(command: Command, given: readonly GivenValue[]): Args 
     for (const word of words) args.add(name, checked(`"${name}"`, declared, word));
   }
   needPositionals(command, args);
-  encodeSortKeys(args);
+  args.encodeSortKeys();
   return args;
 }
 

@@ -16,7 +16,7 @@ import { needCommand } from "./commands/all.ts";
 import { runOf } from "./commands/begin.ts";
 import type { Connections } from "./connections.ts";
 import { Context, type ShellState } from "./context.ts";
-import { type Args, type Command, flagsOf, parseArgs } from "./declare.ts";
+import { applyOptions, type Args, type Command, flagsOf, parseArgs } from "./declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "./words.ts";
 import { DataOutput, STDOUT_PATH } from "./data_output.ts";
 import { usageLine } from "./help.ts";
@@ -259,7 +259,7 @@ export class Runner {
     const context = new Context(io, output, this.state, this.#connections, signal);
     context.ask = this.ask;
     context.askSecret = this.askSecret;
-    context.takeOptions(command, args);
+    applyOptions(context, command, args);
     return { context, output };
   }
 

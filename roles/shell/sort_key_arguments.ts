@@ -1,8 +1,7 @@
 // Which words of a command are sort keys, and what --ordered makes of them.
 
-import type { Args } from "./declare.ts";
 import { orderedWord } from "./json_words.ts";
-import { UsageProblem, type Word } from "./words.ts";
+import type { Word } from "./words.ts";
 
 /** The positions of the sort keys among the words of an argument. */
 type Positions = (words: readonly Word[]) => number[];
@@ -32,15 +31,8 @@ export const SORT_KEY_ARGUMENTS: ReadonlyMap<string, Positions> = new Map([
   ["mutations", afterVerbs],
 ]);
 
-/** With --ordered, replaces each sort key by its stored form. @throws {UsageProblem} */
-export function encodeSortKeys(args: Args): void {
-  if (!args.has("ordered")) return;
-  const filter = args.text("sort_key_filter_type");
-  if (args.has("sort_key_filter_pattern") && filter !== "prefix" && filter !== "exact") {
-    throw new UsageProblem("With --ordered, --sort_key_filter_type must be prefix or exact");
-  }
-  for (const [name, positionsIn] of SORT_KEY_ARGUMENTS) {
-    const words = args.all(name);
-    for (const at of positionsIn(words)) args.replace(name, at, orderedWord(words[at]!));
-  }
+/** The words of an argument, with each sort key in its stored form. @throws {UsageProblem} */
+export function encodeSortKeys(name: string, words: readonly Word[]): Word[] {
+  const positions = new Set(SORT_KEY_ARGUMENTS.get(name)?.(words));
+  return words.map((word, at) => positions.has(at) ? orderedWord(word) : word);
 }

@@ -29,7 +29,8 @@ export {
   type KeyPart,
   type OrderedKey,
 } from "./typed/ordered_keys.ts";
-export { DecodeError, type KeyFormat } from "./typed/row_codec.ts";
+export { DecodeError } from "./typed/decode_error.ts";
+export type { KeyFormat } from "./typed/row_codec.ts";
 export type {
   Entry,
   KeyBound,

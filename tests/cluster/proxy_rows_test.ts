@@ -33,6 +33,139 @@ async function shell(cluster, commands) {
   return fromUtf8(stdout) + fromUtf8(stderr);
 }
 
+const ada = { table: "mail", hash_key: "ada" };
+const values = (rows) => rows.map(({ value }) => value);
+
+const STEPS = {
+  async "transact takes objects, and keeps their text"({ ask, mail }) {
+    const row = { table: "mail", hash_key: "bob", sort_key: "a b" };
+    const value = `order 66; it's "so"\\n`;
+    const changes = [
+      { op: "check", ...row, check_type: "not_exist" },
+      { op: "set", ...row, value },
+      { op: "incr", ...row, sort_key: "n", increment: 5 },
+      {
+        op: "set",
+        ...row,
+        sort_key: [1.5, { bigint: "-7" }],
+        ordered: true,
+        value: "x",
+        ttl: 60,
+      },
+    ];
+    assert.equal((await ask("transact", { changes })).result, "OK");
+    const rows = [row, { ...row, sort_key: "n" }];
+    assert.deepEqual((await ask("get_together", { rows })).result, [value, "5"]);
+    assert.equal(await mail.get("bob", [1.5, -7n]), "x");
+    const again = await ask("transact", { changes });
+    assert.deepEqual([again.status, again.error.outcome], [409, "not done"]);
+    for (const wrong of [{ op: "set", ...row }, { op: "del", ...row, tll: 1 }, { op: "mv" }]) {
+      assert.equal((await ask("transact", { changes: [wrong] })).error.code, "USAGE");
+    }
+  },
+
+  async "the Python example of the manual works"({ cluster, http }) {
+    await cluster.createTable("temp", 1, 1);
+    const page = Deno.readTextFileSync(new URL("../../docs/develop/http.md", import.meta.url));
+    const code = /```python\n(.*?)```/s.exec(page)[1].replace("34700", new URL(http).port);
+    const { stdout, stderr } = await new Deno.Command("python3", { args: ["-c", code] })
+      .output();
+    assert.match(fromUtf8(stdout), /'value': 'Order 66'/, fromUtf8(stderr));
+  },
+
+  async "a query string carries binary keys"({ ask, client }) {
+    await client.table("mail").set(Uint8Array.of(0xfe, 0x20, 0), Uint8Array.of(0x80), "found");
+    assert.equal((await ask("get?table=mail&hash_key=%FE+%00&sort_key=%80")).result, "found");
+  },
+
+  async "pages go in both directions"({ ask }) {
+    const range = { ...ada, ordered: true, start: [dayJson(2)], max_count: 3 };
+    const forward = (await ask("rows", { ...range, stop: [{ date: "2026-01-04" }] })).result;
+    assert.deepEqual(
+      forward.rows.map((row) => row.sort_key),
+      [2, 3].map((n) => [dayJson(n), `m${n}`]),
+    );
+    const first = (await ask("rows", { ...range, reverse: true })).result;
+    assert.deepEqual(values(first.rows), ["text 5", "text 4", "text 3"]);
+    assert.ok(first.rows.every(({ ttl }) => ttl > 800 && ttl <= 901));
+    const second = (await ask("rows", { ...range, reverse: true, after: first.next })).result;
+    assert.deepEqual([values(second.rows), second.next], [["text 2"], null]);
+    const key = encodeURIComponent(JSON.stringify([dayJson(1), "m1"]));
+    assert.equal(
+      (await ask(`get?table=mail&hash_key=ada&ordered&sort_key=${key}`)).result,
+      "text 1",
+    );
+  },
+
+  async "text bounds on ordered keys are noticed, and delete nothing"({ ask, mail }) {
+    const range = { ...ada, start: "2026-01-02", stop: "2026-01-04" };
+    for (const name of ["rows", "hash_scan", "multi_get_range"]) {
+      assert.match((await ask(name, range)).notes.join(), /look like ordered keys/, name);
+    }
+    assert.equal((await ask("multi_del_range", { ...range, start: "" })).status, 400);
+    assert.equal((await ask("get", { ...ada, sort_key: ["a", "b"] })).status, 400);
+    assert.equal(await mail.sortKeyCount("ada"), 5);
+    await ask("multi_set", {
+      table: "mail",
+      hash_key: "log",
+      sort_keys_and_values: ["1", "a", "3", "b"],
+    });
+    assert.equal(
+      (await ask("multi_del_range", { table: "mail", hash_key: "log", stop: "2" })).result,
+      1,
+    );
+  },
+
+  async "the shell prints ordered keys as it accepts them"({ cluster, client, mail }) {
+    const keys = ["42", 42, "[x", "", true, -Infinity, [day(1), "é", 3n, Uint8Array.of(0)], []];
+    for (const [i, key] of keys.entries()) await mail.set("all", key, `v${i}`);
+    await client.table("mail").set("all", "plain", `v${keys.length}`);
+    const listed = await shell(cluster, "use mail; hash_scan all --ordered");
+    const rows = [...listed.matchAll(/^"all" : (.*) => (".*")$/gm)];
+    assert.equal(rows.length, keys.length + 1, listed);
+    const gets = rows.map(([, key]) => `get all ${key} --ordered --table mail`).join("\n");
+    assert.deepEqual(
+      (await shell(cluster, gets)).trim().split("\n"),
+      rows.map((row) => row[2]),
+    );
+    assert.match(await shell(cluster, "use mail; hash_scan ada"), /--ordered shows/);
+  },
+
+  async "every error states its outcome"({ ask }) {
+    const row = { ...ada, sort_key: "n" };
+    const errors = [
+      [404, await ask("get", { ...row, table: "missing" })],
+      [404, await ask("drop", { name: "mail" })],
+      [404, await ask("changes?table=mail")],
+      [405, await ask("set")],
+      [400, await ask("incr", row, { "idempotency-key": "k" })],
+      [401, await ask("get", row, { authorization: "Bearer wrong" })],
+      [428, await ask("multi_del_range", ada)],
+    ];
+    for (const [status, response] of errors) {
+      assert.deepEqual([response.status, response.error.outcome], [status, "not done"]);
+    }
+    const { paths } = await ask("openapi.json");
+    assert.deepEqual(["/rows", "/drop", "/tasks"].map((path) => path in paths), [
+      true,
+      false,
+      false,
+    ]);
+  },
+
+  async "feeds on the meta leader end with their requests"({ cluster }) {
+    const askMeta = caller(`http://${cluster.httpOf("m1").replace("http://", "")}`);
+    const feeds = await Promise.all(
+      Array.from(
+        { length: 16 },
+        () => askMeta("changes?table=mail", undefined, { prefer: "wait=1" }),
+      ),
+    );
+    assert.deepEqual(new Set(feeds.map(({ state }) => state)), new Set(["done"]));
+    assert.equal((await askMeta("count?table=mail&hash_key=ada")).result, 5);
+  },
+};
+
 Deno.test("A proxy serves rows over HTTP, with ordered keys as JSON", (t) =>
   withCluster({ replicas: 1 }, async (cluster) => {
     await cluster.createTable("mail", 2, 1);
@@ -42,139 +175,60 @@ Deno.test("A proxy serves rows over HTTP, with ordered keys as JSON", (t) =>
       await mail.set("ada", [day(n), `m${n}`], `text ${n}`, { ttl: 900 });
     }
     await withProxy({ one: cluster.metas }, [], async ({ http }) => {
-      const ask = caller(http);
-      const ada = { table: "mail", hash_key: "ada" };
-      const values = (rows) => rows.map(({ value }) => value);
-
-      await t.step("transact takes objects, and keeps their text", async () => {
-        const row = { table: "mail", hash_key: "bob", sort_key: "a b" };
-        const value = `order 66; it's "so"\\n`;
-        const changes = [
-          { op: "check", ...row, check_type: "not_exist" },
-          { op: "set", ...row, value },
-          { op: "incr", ...row, sort_key: "n", increment: 5 },
-          {
-            op: "set",
-            ...row,
-            sort_key: [1.5, { bigint: "-7" }],
-            ordered: true,
-            value: "x",
-            ttl: 60,
-          },
-        ];
-        assert.equal((await ask("transact", { changes })).result, "OK");
-        const rows = [row, { ...row, sort_key: "n" }];
-        assert.deepEqual((await ask("get_together", { rows })).result, [value, "5"]);
-        assert.equal(await mail.get("bob", [1.5, -7n]), "x");
-        const again = await ask("transact", { changes });
-        assert.deepEqual([again.status, again.error.outcome], [409, "not done"]);
-        for (const wrong of [{ op: "set", ...row }, { op: "del", ...row, tll: 1 }, { op: "mv" }]) {
-          assert.equal((await ask("transact", { changes: [wrong] })).error.code, "USAGE");
-        }
-      });
-
-      await t.step("the Python example of the manual works", async () => {
-        await cluster.createTable("temp", 1, 1);
-        const page = Deno.readTextFileSync(new URL("../../docs/develop/http.md", import.meta.url));
-        const code = /```python\n(.*?)```/s.exec(page)[1].replace("34700", new URL(http).port);
-        const { stdout, stderr } = await new Deno.Command("python3", { args: ["-c", code] })
-          .output();
-        assert.match(fromUtf8(stdout), /'value': 'Order 66'/, fromUtf8(stderr));
-      });
-
-      await t.step("a query string carries binary keys", async () => {
-        await client.table("mail").set(Uint8Array.of(0xfe, 0x20, 0), Uint8Array.of(0x80), "found");
-        assert.equal((await ask("get?table=mail&hash_key=%FE+%00&sort_key=%80")).result, "found");
-      });
-
-      await t.step("pages go in both directions", async () => {
-        const range = { ...ada, ordered: true, start: [dayJson(2)], max_count: 3 };
-        const forward = (await ask("rows", { ...range, stop: [{ date: "2026-01-04" }] })).result;
-        assert.deepEqual(
-          forward.rows.map((row) => row.sort_key),
-          [2, 3].map((n) => [dayJson(n), `m${n}`]),
-        );
-        const first = (await ask("rows", { ...range, reverse: true })).result;
-        assert.deepEqual(values(first.rows), ["text 5", "text 4", "text 3"]);
-        assert.ok(first.rows.every(({ ttl }) => ttl > 800 && ttl <= 901));
-        const second = (await ask("rows", { ...range, reverse: true, after: first.next })).result;
-        assert.deepEqual([values(second.rows), second.next], [["text 2"], null]);
-        const key = encodeURIComponent(JSON.stringify([dayJson(1), "m1"]));
-        assert.equal(
-          (await ask(`get?table=mail&hash_key=ada&ordered&sort_key=${key}`)).result,
-          "text 1",
-        );
-      });
-
-      await t.step("text bounds on ordered keys are noticed, and delete nothing", async () => {
-        const range = { ...ada, start: "2026-01-02", stop: "2026-01-04" };
-        for (const name of ["rows", "hash_scan", "multi_get_range"]) {
-          assert.match((await ask(name, range)).notes.join(), /look like ordered keys/, name);
-        }
-        assert.equal((await ask("multi_del_range", { ...range, start: "" })).status, 400);
-        assert.equal((await ask("get", { ...ada, sort_key: ["a", "b"] })).status, 400);
-        assert.equal(await mail.sortKeyCount("ada"), 5);
-        await ask("multi_set", {
-          table: "mail",
-          hash_key: "log",
-          sort_keys_and_values: ["1", "a", "3", "b"],
-        });
-        assert.equal(
-          (await ask("multi_del_range", { table: "mail", hash_key: "log", stop: "2" })).result,
-          1,
-        );
-      });
-
-      await t.step("the shell prints ordered keys as it accepts them", async () => {
-        const keys = ["42", 42, "[x", "", true, -Infinity, [day(1), "é", 3n, Uint8Array.of(0)], []];
-        for (const [i, key] of keys.entries()) await mail.set("all", key, `v${i}`);
-        await client.table("mail").set("all", "plain", `v${keys.length}`);
-        const listed = await shell(cluster, "use mail; hash_scan all --ordered");
-        const rows = [...listed.matchAll(/^"all" : (.*) => (".*")$/gm)];
-        assert.equal(rows.length, keys.length + 1, listed);
-        const gets = rows.map(([, key]) => `get all ${key} --ordered --table mail`).join("\n");
-        assert.deepEqual(
-          (await shell(cluster, gets)).trim().split("\n"),
-          rows.map((row) => row[2]),
-        );
-        assert.match(await shell(cluster, "use mail; hash_scan ada"), /--ordered shows/);
-      });
-
-      await t.step("every error states its outcome", async () => {
-        const row = { ...ada, sort_key: "n" };
-        const errors = [
-          [404, await ask("get", { ...row, table: "missing" })],
-          [404, await ask("drop", { name: "mail" })],
-          [404, await ask("changes?table=mail")],
-          [405, await ask("set")],
-          [400, await ask("incr", row, { "idempotency-key": "k" })],
-          [401, await ask("get", row, { authorization: "Bearer wrong" })],
-          [428, await ask("multi_del_range", ada)],
-        ];
-        for (const [status, response] of errors) {
-          assert.deepEqual([response.status, response.error.outcome], [status, "not done"]);
-        }
-        const { paths } = await ask("openapi.json");
-        assert.deepEqual(["/rows", "/drop", "/tasks"].map((path) => path in paths), [
-          true,
-          false,
-          false,
-        ]);
-      });
-
-      await t.step("feeds on the meta leader end with their requests", async () => {
-        const askMeta = caller(`http://${cluster.httpOf("m1").replace("http://", "")}`);
-        const feeds = await Promise.all(
-          Array.from(
-            { length: 16 },
-            () => askMeta("changes?table=mail", undefined, { prefer: "wait=1" }),
-          ),
-        );
-        assert.deepEqual(new Set(feeds.map(({ state }) => state)), new Set(["done"]));
-        assert.equal((await askMeta("count?table=mail&hash_key=ada")).result, 5);
-      });
+      for (const [name, step] of Object.entries(STEPS)) {
+        await t.step(name, () => step({ ask: caller(http), cluster, client, mail, http }));
+      }
     });
   }));
+
+async function deliverThroughFailover(cluster, http, caFile) {
+  const ca = Deno.readTextFileSync(caFile);
+  const { port } = new URL(http);
+  using client = Deno.createHttpClient({ caCerts: [ca] });
+  const as = (user) =>
+    caller(`https://localhost:${port}`, {
+      client,
+      headers: user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` },
+    });
+  const unread = (user, i) => as(user)(`get?table=mail&hash_key=count:${i}&sort_key=unread`);
+  await waitFor("the permissions", async () => (await unread("ada", 0)).status === 200);
+  await waitFor("a denial", async () => (await unread("eve", 0)).status === 403);
+  assert.equal((await unread(undefined, 0)).status, 401);
+
+  const script = new URL("../support/http_threads.py", import.meta.url).pathname;
+  const python = new Deno.Command("python3", {
+    args: [script, port, caFile, "ada", PASSWORD, "64"],
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+  const output = python.stdout.getReader();
+  try {
+    assert.match(fromUtf8((await output.read()).value), /^running/);
+    await cluster.kill("r1");
+    await cluster.waitForTable("mail", 2);
+    const before = Number((await unread("ada", 0)).result);
+    await waitFor("deliveries", async () => (await unread("ada", 0)).result > before + 2);
+  } finally {
+    await python.stdin.close();
+  }
+  output.releaseLock();
+  const results = JSON.parse(
+    (await Array.fromAsync(python.stdout)).map(fromUtf8).join(""),
+  );
+  assert.ok((await python.status).success);
+
+  await cluster.kill("m1");
+  for (const [i, { done, errors, finished }] of results.entries()) {
+    assert.ok(
+      finished && errors.every(({ code }) => code !== "BUSY"),
+      JSON.stringify(errors),
+    );
+    const unknown = errors.filter(({ outcome }) => outcome === "unknown").length;
+    const counted = Number((await unread("ada", i)).result);
+    assert.ok(counted >= done && counted <= done + unknown, `${counted} of ${done}`);
+    assert.equal((await as("ada")(`count?table=mail&hash_key=u${i}`)).result, counted);
+  }
+}
 
 Deno.test("64 Python threads write over HTTPS through a failover and without a meta leader", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "proxy-rows-" });
@@ -209,54 +263,7 @@ Deno.test("64 Python threads write over HTTPS through a failover and without a m
         await withProxy(
           { one: cluster.metas },
           flags,
-          async ({ http }) => {
-            const { port } = new URL(http);
-            using client = Deno.createHttpClient({ caCerts: [ca] });
-            const as = (user) =>
-              caller(`https://localhost:${port}`, {
-                client,
-                headers: user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` },
-              });
-            const unread = (user, i) =>
-              as(user)(`get?table=mail&hash_key=count:${i}&sort_key=unread`);
-            await waitFor("the permissions", async () => (await unread("ada", 0)).status === 200);
-            await waitFor("a denial", async () => (await unread("eve", 0)).status === 403);
-            assert.equal((await unread(undefined, 0)).status, 401);
-
-            const script = new URL("../support/http_threads.py", import.meta.url).pathname;
-            const python = new Deno.Command("python3", {
-              args: [script, port, caFile, "ada", PASSWORD, "64"],
-              stdin: "piped",
-              stdout: "piped",
-            }).spawn();
-            const output = python.stdout.getReader();
-            try {
-              assert.match(fromUtf8((await output.read()).value), /^running/);
-              await cluster.kill("r1");
-              await cluster.waitForTable("mail", 2);
-              const before = Number((await unread("ada", 0)).result);
-              await waitFor("deliveries", async () => (await unread("ada", 0)).result > before + 2);
-            } finally {
-              await python.stdin.close();
-            }
-            output.releaseLock();
-            const results = JSON.parse(
-              (await Array.fromAsync(python.stdout)).map(fromUtf8).join(""),
-            );
-            assert.ok((await python.status).success);
-
-            await cluster.kill("m1");
-            for (const [i, { done, errors, finished }] of results.entries()) {
-              assert.ok(
-                finished && errors.every(({ code }) => code !== "BUSY"),
-                JSON.stringify(errors),
-              );
-              const unknown = errors.filter(({ outcome }) => outcome === "unknown").length;
-              const counted = Number((await unread("ada", i)).result);
-              assert.ok(counted >= done && counted <= done + unknown, `${counted} of ${done}`);
-              assert.equal((await as("ada")(`count?table=mail&hash_key=u${i}`)).result, counted);
-            }
-          },
+          ({ http }) => deliverThroughFailover(cluster, http, caFile),
           auth,
           ca,
         );

@@ -64,7 +64,10 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M193 an answer that was overtaken still counts",
     file: "src/replication/teacher.ts",
     test: "tests/unit/replication/log_holds/kept_holds_test.ts",
-    edits: [["return serial !== 0;", "return false;"]],
+    edits: [[
+      "(answersHeard.get(from) ?? 0)) return true;",
+      "(answersHeard.get(from) ?? 0)) return false;",
+    ]],
   },
   {
     name: "M194 a half deletes the rows that it gave away, in other clusters, too",

@@ -9,8 +9,8 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/image.ts",
     regions: true,
     edits: [[
-      "isCopiedMetaRow(key) && !isOmitted",
-      "isCopiedMetaRow(key) && !isOmitted && !isDupRow(key)",
+      "if (isCopiedMetaRow(key)) {",
+      "if (isCopiedMetaRow(key) && !isDupRow(key)) {",
     ]],
   },
   {
@@ -79,7 +79,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     name: "M102 only the primary keeps log for others",
     file: "src/replication/log_holds/kept_holds.ts",
     regions: true,
-    edits: [["s.holds = heardHolds(s.holds, holds, archived);", "s.holds = [];"]],
+    edits: [["s.holds = heardHolds(s.holds, holds);", "s.holds = [];"]],
   },
   {
     name: "M103 deletes go although others may send what is older",

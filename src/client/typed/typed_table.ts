@@ -28,7 +28,8 @@ import type { Scan } from "../scanner.ts";
 import type { Table } from "../table.ts";
 import type { ZstdValues } from "../zstd_values.ts";
 import { invalidArgument } from "../failures.ts";
-import { DecodeError, type RowCodec } from "./row_codec.ts";
+import { DecodeError } from "./decode_error.ts";
+import type { RowCodec } from "./row_codec.ts";
 import type {
   Entry,
   KeyBound,

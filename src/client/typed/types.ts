@@ -3,7 +3,7 @@
 import type { ListAllOptions } from "../list_all.ts";
 import type { CheckType } from "../../schema/messages/client_rpc.ts";
 import type { ChangesOptions, FeedProgress, RowRemoved, RowWritten } from "../feed/changes.ts";
-import type { DecodeError } from "./row_codec.ts";
+import type { DecodeError } from "./decode_error.ts";
 import type { Data, KeyFilter, ReadOptions } from "../options.ts";
 import type { FullScanOptions, ScanOptions } from "../scan_plan.ts";
 

@@ -24,7 +24,7 @@ const CLASSES: readonly Declared[] = [
   ["TypedTransactionTable", "client/transactions/typed.ts"],
   ["TransactionTable", "client/transactions/workspace.ts"],
   ["StoreError", "base/errors.ts"],
-  ["DecodeError", "client/typed/row_codec.ts"],
+  ["DecodeError", "client/typed/decode_error.ts"],
   ["GeoTable", "client/geo/geo_table.ts"],
   ["Admin", "client/admin.ts"],
   ["Users", "client/users.ts"],

@@ -1,3 +1,5 @@
+// Ordered sort keys as JSON.
+
 import assert from "node:assert/strict";
 import { parseExactJson } from "../../../../roles/rows/json_values.ts";
 import { looksOrdered, orderedBytes, orderedJson } from "../../../../roles/rows/ordered_json.ts";
