@@ -122,6 +122,7 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
     "src",
     "storage",
     "roles",
+    "docs/deploy",
     repository,
   );
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"];
@@ -136,6 +137,10 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
     assert.equal(await run(node, "node", "--eval", program), "function\n");
   }
   assertOwnReadme(node);
+  assert.equal(
+    await run(node, "ls", "node_modules/@pegasus/client/docs/deploy"),
+    "alerts.yaml\ngrafana.json\nprometheus.yml\n",
+  );
   // The runtime comes with the first run of the command, not with the library.
   assert.doesNotMatch(await run(node, "find", ".", "-type", "d"), /\/@?deno$/m);
   const variables = [`PEGASUS_HOME=${dir}/a home`, `PATH=${await pathWithQuickCompiler(dir)}`];
