@@ -36,7 +36,8 @@ async function writeExecutable(name: string, root: string): Promise<void> {
   const app = `/run/${name}`;
   const parts = PARTS.map((part) => `'${root}/${part}'`).join(" ");
   const run = `/run/deno run --quiet --no-prompt --cached-only -A ${app}/roles/main.ts`;
-  const env = `DENO_DIR=${app}/cache DENO_NO_UPDATE_CHECK=1`;
+  // The copy has no built engine, without which a replica server would refuse to start.
+  const env = `DENO_DIR=${app}/cache DENO_NO_UPDATE_CHECK=1 PEGASUS_ENGINE_ADDON=any`;
   const fast =
     `DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS=1 DENO_V8_FLAGS=\${DENO_V8_FLAGS:-${CODE_CACHE_FLAGS}}`;
   // The servers would otherwise all compile the sources at their first start.
