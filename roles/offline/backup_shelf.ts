@@ -23,7 +23,7 @@ export async function manifestsOf(store: ObjectStore): Promise<Shelf> {
   return shelf;
 }
 
-/** Selects a backup; an empty `backup` means the newest one that has the table. Warns if it is not a consistent snapshot. @throws {Error} If there is none */
+/** Selects a backup; an empty `backup` means the newest one that has the table. @throws {Error} If there is none, or the newest is not a consistent snapshot */
 export function pick(
   shelf: Shelf,
   { backup, table, store }: Readonly<Record<"backup" | "table" | "store", string>>,
@@ -33,6 +33,9 @@ export function pick(
   const chosen = chooseBackup(entries, wanted, (ms) => new Date(ms).toISOString());
   if (typeof chosen === "string") throw new Error(chosen);
   const manifest = shelf.get(chosen.object)!;
-  if (manifest.cut === "partition") console.error(`Warning: ${notASnapshot(manifest.backup)}`);
+  if (manifest.cut !== "partition") return manifest;
+  const problem = notASnapshot(manifest.backup);
+  if (backup === "") throw new Error(`The newest ${problem}. Name it or another backup by its id`);
+  console.error(`Warning: ${problem}`);
   return manifest;
 }

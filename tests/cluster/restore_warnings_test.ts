@@ -46,6 +46,20 @@ Deno.test("a backup that is not a consistent snapshot is listed as such, and res
     }
     const { code, text } = await shell("restore_app t -b here -n third");
     assert.deepEqual([code, /not a consistent.*--allow_inconsistent/.test(text)], [1, true], text);
+    const read = (...flags) =>
+      pegasus(
+        "backup",
+        "export",
+        "-",
+        "--table=t",
+        ...repository,
+        "--cluster",
+        cluster.cluster,
+        ...flags,
+      );
+    const [newest, named] = [await read(), await read(`--backup=${backup}`)];
+    assert.deepEqual([newest.code, named.code], [1, 0], newest.text + named.text);
+    assert.match(newest.text, /not a consistent.*by its id/);
   });
   Deno.removeSync(store.dir, { recursive: true });
 });
