@@ -142,7 +142,7 @@ export function relinkAdvice(
   }
   const promote = master === undefined ? `switch_dup ${link.table} ${peer} --force; ` : "";
   const there =
-    `${promote}remove_dup ${link.table} ${self}; add_dup ${link.table} ${self} -a ${table}${mode}`;
+    `${promote}remove_dup ${link.table} ${self} --force; add_dup ${link.table} ${self} -a ${table}${mode}`;
   return `To copy the table from ${peer}, rename any restored one, and run there "${there}". ` +
     `If ${peer} has lost it too, restore it, and run here "${here}${mode}"`;
 }

@@ -25,7 +25,7 @@ function open() {
 Deno.test("instanceof recognizes the errors of a second copy, and still distinguishes subclasses", async () => {
   const copyOf = (path) => import(`../../../src/${path}.ts?copy`);
   const error = new (await copyOf("base/errors")).StoreError(Err.TIMEOUT);
-  const decode = new (await copyOf("client/typed/row_codec")).DecodeError("t", {
+  const decode = new (await copyOf("client/typed/decode_error")).DecodeError("t", {
     hashKey: "h",
     sortKey: "s",
   }, "");
