@@ -118,9 +118,11 @@ export class ScriptedMeta implements MetaSide {
     rpc.handle(Beacon, (_from, body, responder) => {
       const { node, sentAt, incarnation } = body as RequestOf<typeof Beacon>;
       const life = this.#lives.get(node) ?? 0;
+      const time = Math.floor(this.#clock.now().wall);
+      const clock = { time, delay: undefined, isDisputed: undefined };
       const ack = {
         ...{ sentAt, isLeader: true, leader: this.id, syncHint: 0, store: "" },
-        ...{ wantsStored: false, mark: NO_MARK, clock: undefined, probes: undefined },
+        ...{ wantsStored: false, mark: NO_MARK, clock, probes: undefined },
       };
       // §12.2: a server whose disk and clock went back must restart with a larger incarnation.
       if (incarnation < life) {

@@ -28,9 +28,9 @@ function begin(parts, options = {}) {
   const commit = new Commit(parts, all);
   const run = {
     action: undefined,
-    take(kind, fields = {}, now = 0) {
+    take(kind, fields = {}) {
       const notices = [];
-      const action = run.action = stepCommit(commit, { kind, ...fields }, now, notices);
+      const action = run.action = stepCommit(commit, { kind, ...fields }, notices);
       const detail = action.parts?.map(({ id }) => id).join() ?? action.outcome?.state ??
         action.error?.outcome;
       const last = [action.kind, detail ?? []].flat().join(" ");
@@ -117,16 +117,12 @@ Deno.test("An error releases the locks before the commit is sent, but not afterw
   }
 });
 
-Deno.test("Only a transaction that has often conflicted waits for a lock, and not for long", () => {
-  const responses = [DONE, LOCKED];
-  const early = begin(ABC, { attempt: OPTIMISTIC_ATTEMPTS_MAX });
-  assert.equal(early.take("prepared", { responses }), "release b; finish locked");
-  const run = begin(ABC, { attempt: OPTIMISTIC_ATTEMPTS_MAX + 1 });
-  assert.deepEqual([run.take("prepared", { responses }), run.take("woke")], ["wait", "prepare c"]);
-  assert.equal(run.take("prepared", { responses: [LOCKED] }, 200), "wait");
-  run.take("woke");
-  assert.equal(run.take("prepared", { responses: [LOCKED] }, 400), "release b; finish locked");
-  assert.equal(run.action.outcome.part.id, "c");
+Deno.test("A lock conflict that the servers report ends the attempt, however late it is", () => {
+  for (const attempt of [1, OPTIMISTIC_ATTEMPTS_MAX + 1]) {
+    const run = begin(ABC, { attempt });
+    assert.equal(run.take("prepared", { responses: [DONE, LOCKED] }), "release b; finish locked");
+    assert.equal(run.action.outcome.part.id, "c");
+  }
 });
 
 function lockedFirst() {

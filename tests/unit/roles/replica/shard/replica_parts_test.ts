@@ -181,6 +181,7 @@ Deno.test("decodeCheckAndSet sets the checked row when no other is named, and re
     checkType: "exist",
     checkOperand: new Uint8Array(0),
     returnCheckValue: true,
+    readsOctal: undefined,
   });
   const unknown = decodeCheckAndSet({ ...request, checkType: CHECK_TYPES.length });
   assert.equal("error" in unknown && unknown.error, Err.INVALID_ARGUMENT);
