@@ -5,10 +5,14 @@ import { readState } from "../../roles/tools/onebox/state.ts";
 const ROOT = new URL("../../", import.meta.url).pathname;
 
 /** Runs a task of deno.json. @throws {Error} With its output if it fails */
-export async function runTask(...args: string[]): Promise<void> {
+export function runTask(...args: string[]): Promise<void> {
+  return runTaskIn(ROOT, ...args);
+}
+
+async function runTaskIn(root: string, ...args: string[]): Promise<void> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["task", "--quiet", ...args],
-    cwd: ROOT,
+    cwd: root,
     stdin: "null",
   }).output();
   if (code === 0) return;
@@ -20,14 +24,15 @@ export async function runTask(...args: string[]): Promise<void> {
 export class Onebox implements AsyncDisposable {
   readonly #dir = Deno.makeTempDirSync({ prefix: "pegasus-bench-" });
 
-  /** @param settings Lines of the configuration file. @throws {Error} If it does not start */
-  static async start(flags: string[] = [], settings: string[] = []): Promise<Onebox> {
+  /** @param settings Lines of the configuration file. @param root The checkout to run. @throws {Error} If it does not start */
+  static async start(flags: string[] = [], settings: string[] = [], root = ROOT): Promise<Onebox> {
     const onebox = new Onebox();
     const config = `${onebox.#dir}/settings.toml`;
     Deno.writeTextFileSync(config, settings.map((line) => `${line}\n`).join(""));
     const place = ["--dir", `${onebox.#dir}/onebox`, "--port-base", "0", "--config", config];
     try {
-      await runTask("onebox", "start", "--detach", ...place, ...flags);
+      if (root !== ROOT) await runTaskIn(root, "engine");
+      await runTaskIn(root, "onebox", "start", "--detach", ...place, ...flags);
     } catch (error) {
       await onebox[Symbol.asyncDispose]();
       throw error;

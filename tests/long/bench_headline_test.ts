@@ -10,7 +10,7 @@ for (
   const [table, row, ...requirements] of [
     ["memory", "YCSB B", "redis", "etcd"],
     ["applications", "bullmq", "redis"],
-    ["redis", "`MSET`", "redis", "kvrocks"],
+
     ["mset", "1,000", "redis", "kvrocks"],
   ]
 ) {
@@ -26,3 +26,21 @@ for (
     },
   );
 }
+
+Deno.test(
+  "the benchmark of all operations has a row for each interface",
+  needs("redis", "kvrocks"),
+  async () => {
+    const main = new URL("../bench/operations/main.ts", import.meta.url).pathname;
+    const flags = ["--only=HGET$| get$|export", "--scale=0.05", "--rounds=1", "--seconds=0.1"];
+    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["run", "-A", main, ...flags],
+    }).output();
+    assert.ok(success, new TextDecoder().decode(stderr));
+    const rows = new TextDecoder().decode(stdout).match(/^\| \w+(?= .*\| [\d,]+ \|)/gm);
+    assert.deepEqual(
+      rows,
+      ["Redis", "Client", "Thrift", "HTTP", "Shell"].map((name) => `| ${name}`),
+    );
+  },
+);

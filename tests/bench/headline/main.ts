@@ -7,12 +7,12 @@ import { messageOf } from "../../../src/base/errors.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { measureApplications } from "./applications.ts";
 import { measureInMemory } from "./in_memory.ts";
-import { measureMset, measureRedisProtocol } from "./redis_protocol.ts";
+import { measureMset } from "./redis_protocol.ts";
 import type { Extent } from "./rounds.ts";
 
 const TABLES: Readonly<Record<string, (extent: Extent) => Promise<void>>> = {
   memory: measureInMemory,
-  redis: measureRedisProtocol,
+
   mset: measureMset,
   applications: measureApplications,
 };

@@ -8,8 +8,6 @@ import { Onebox } from "../onebox.ts";
 import { startSyncingRedis } from "../queues/round.ts";
 import { alternate, type Extent, printHeader, printRow, spread } from "./rounds.ts";
 
-/** The default tests that read or write data. Kvrocks does not finish `ZPOPMIN`, and `SPOP` would soon find its set empty. */
-const TESTS = ["set", "get", "incr", "lpush", "rpop", "sadd", "hset", "zadd", "lrange_100", "mset"];
 const REQUESTS = 20_000;
 const MSET_CLIENTS = [10, 50, 500, 1000];
 
@@ -41,12 +39,10 @@ async function runTest(server: Server, test: string, requests: number, flags: st
   return { rate: Number(rate), p99Ms: Number(p99Ms), cpuUs: used } satisfies Round;
 }
 
-async function startPegasus(stack: AsyncDisposableStack, isEmbedded: boolean): Promise<Server> {
-  const [separate, embedded] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
-  const settings = isEmbedded ? [`redis-listen = "${embedded}"`, 'redis-tables = ["redis"]'] : [];
-  const onebox = stack.use(await Onebox.start(["--replicas", "1", "--redis", separate!], settings));
-  const pids = [...onebox.pidsOf("replica"), ...onebox.pidsOf("redis")];
-  return isEmbedded ? { address: embedded! } : { address: separate!, pids };
+async function startPegasus(stack: AsyncDisposableStack): Promise<Server> {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const onebox = stack.use(await Onebox.start(["--replicas", "1", "--redis", address]));
+  return { address, pids: [...onebox.pidsOf("replica"), ...onebox.pidsOf("redis")] };
 }
 
 /** Starts Kvrocks and Redis. */
@@ -78,28 +74,10 @@ function cellsOf(rounds: readonly (readonly Round[])[]): string[] {
 
 const PEER_COLUMNS = ["Kvrocks", "Redis", "Ratio to Kvrocks", "Ratio to Redis"];
 
-export async function measureRedisProtocol(extent: Extent): Promise<void> {
-  await using stack = new globalThis.AsyncDisposableStack();
-  const own = [await startPegasus(stack, false), await startPegasus(stack, true)];
-  const servers = [...own, ...await startPeers(stack, extent.signal)];
-  const requests = Math.ceil(REQUESTS * extent.scale);
-  for (const server of own) await runTest(server, "set,get", 5 * requests, "-r 100000");
-  printHeader(["Test"], ["Separate gateway", "Embedded gateway", ...PEER_COLUMNS]);
-  for (const test of TESTS) {
-    const count = test === "mset" ? Math.ceil(requests / 2) : requests;
-    const rounds = await alternate(
-      servers,
-      extent,
-      (one) => runTest(one, test, count, "-r 100000"),
-    );
-    printRow(`\`${test.toUpperCase()}\``, ...cellsOf(rounds));
-  }
-}
-
 /** `MSET` of ten keys that almost never conflict, as the number of clients grows. */
 export async function measureMset(extent: Extent): Promise<void> {
   await using stack = new globalThis.AsyncDisposableStack();
-  const servers = [await startPegasus(stack, false), ...await startPeers(stack, extent.signal)];
+  const servers = [await startPegasus(stack), ...await startPeers(stack, extent.signal)];
   const requests = Math.ceil(REQUESTS * extent.scale / 2);
   await runTest(servers[0]!, "mset", requests, "-r 1000000000");
   printHeader([], ["Clients", "pegasus", ...PEER_COLUMNS, "Replica server, µs", "Gateway, µs"]);
