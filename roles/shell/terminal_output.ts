@@ -7,6 +7,9 @@ import type { Output } from "./context.ts";
 import type { ShellIo, TextSink, Written } from "./io.ts";
 import { progressText } from "./render.ts";
 
+/** A command waits for its file while more characters than this are not written. */
+const UNWRITTEN_MAX = 256 * 1024;
+
 /** The output of one command at the prompt or in a script. */
 export class TerminalOutput implements Output {
   readonly json: boolean;
@@ -14,6 +17,10 @@ export class TerminalOutput implements Output {
   sink: TextSink | undefined;
   readonly #io: ShellIo;
   readonly #forFile: Written[] = [];
+  /** Items for the sink, and the write that is running or has failed. */
+  #unwritten = "";
+  #writing: Promise<void> | undefined;
+  #hasFailed = false;
   #isAbandoned = false;
   #showsProgress = false;
 
@@ -69,6 +76,7 @@ export class TerminalOutput implements Output {
   /** Writes the result to the file of --output, if there is one. */
   async finish(): Promise<void> {
     this.#drawProgress("");
+    await this.#writing;
     for (const text of this.#forFile.splice(0)) await this.sink?.write(text);
     await this.sink?.close();
   }
@@ -77,6 +85,7 @@ export class TerminalOutput implements Output {
   async abandon(): Promise<void> {
     this.#drawProgress("");
     this.#isAbandoned = true;
+    await this.#writing?.catch(() => {});
     await this.sink?.discard();
   }
 
@@ -90,8 +99,25 @@ export class TerminalOutput implements Output {
   async #stream(text: string): Promise<void> {
     if (this.#isAbandoned) return;
     this.#drawProgress("");
-    if (this.sink !== undefined) return await this.sink.write(text);
-    this.#io.out(text);
-    await this.#io.ready?.();
+    if (this.sink === undefined) {
+      this.#io.out(text);
+      return await this.#io.ready?.();
+    }
+    this.#unwritten += text;
+    if (this.#writing === undefined) {
+      this.#writing = this.#writeItems(this.sink);
+      this.#writing.catch(() => this.#hasFailed = true);
+    }
+    if (this.#hasFailed || this.#unwritten.length > UNWRITTEN_MAX) await this.#writing;
+  }
+
+  /** The items that arrive during one write share the next one. */
+  async #writeItems(sink: TextSink): Promise<void> {
+    do {
+      const text = this.#unwritten;
+      this.#unwritten = "";
+      await sink.write(text);
+    } while (this.#unwritten !== "" && !this.#isAbandoned);
+    this.#writing = undefined;
   }
 }

@@ -306,6 +306,9 @@ function isJson(text: string): boolean {
  * @param all Escape everything that is not printable ASCII, also letters of other languages.
  */
 export function escapeBytes(bytes: Uint8Array, all: boolean): string {
+  let plain = 0;
+  while (plain < bytes.length && bytes[plain]! >= 32 && bytes[plain]! < 127) plain++;
+  if (plain === bytes.length) return fromUtf8(bytes).replaceAll("\\", "\\\\");
   let text = "";
   for (let at = 0; at < bytes.length;) {
     const byte = bytes[at]!;
