@@ -494,7 +494,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     if (count === 0) return keys;
     for await (const row of slotHeads(this.rows, slot, partitionCount)) {
       const found = isShown(row, 0, { isSlotted })
-        ? await this.#listing.found(row, false)
+        ? (await this.#listing.found([row], false))[0]
         : undefined;
       if (found !== undefined && keys.push(found.key) === count) break;
     }

@@ -57,8 +57,8 @@ function aheadOf(
 }
 
 /** Behind a load balancer, the next call may reach another gateway. A scan therefore reads ahead only as much as it has used here. */
-function readSize({ after, visit }: ScanPlace, count: number): number {
-  if (after === undefined || visit === undefined) return PAGE;
+function readSize({ visit }: ScanPlace, count: number): number {
+  if (visit === undefined) return PAGE;
   return Math.min(PAGE, Math.max(count, 2 * visit.keys));
 }
 
@@ -88,7 +88,7 @@ export class KeyListing {
     if (found === undefined) return { keys: undefined, next: undefined };
     const keys = found.keys.slice(0, count);
     const rest = found.keys.slice(count);
-    const next = rest.length > 0 || found.goesOn ? keys.at(-1)?.key : undefined;
+    const next = rest.length > 0 || found.goesOn ? keys.at(-1)?.key.slice() : undefined;
     if (rest.length > 0) {
       const bytes = rest.reduce((sum, { key }) => sum + key.length + KEY_COST, 0);
       const name = aheadOf({ ...place, after: next }, withType, database);
@@ -119,9 +119,8 @@ export class KeyListing {
       await this.rows.loadRoutes(true);
     }
     try {
-      for await (const { heads } of this.heads(place, database, size)) {
-        const found = await Promise.all(heads.map((row) => this.found(row, withType)));
-        const keys = found.filter((key) => key !== undefined);
+      for await (const { heads } of this.heads(place, database, size, false)) {
+        const keys = await this.found(heads, withType);
         if (keys.length > 0) return { keys, goesOn: true, until };
         // Many keys of other databases may follow.
         if (size < PAGE) return await this.#read(place, withType, database, PAGE);
@@ -138,6 +137,7 @@ export class KeyListing {
     { partition, after }: ScanPlace,
     database?: number,
     batchSize = PAGE,
+    readsAhead = true,
   ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
     const routes = await this.routes();
     const hashKey = after && hashKeyFor(after, routes);
@@ -150,19 +150,25 @@ export class KeyListing {
       sortKeyFilter: { type: "exact", pattern: EMPTY },
       ...(hashKey === undefined ? {} : { after: { hashKey, sortKey: BEHIND_MEMBERS } }),
     });
-    for await (const rows of scan.batches()) {
+    for await (const rows of scan.readBatches(readsAhead)) {
       yield { heads: rows.filter((row) => isShown(row, database, routes)) };
     }
   }
 
-  /** A key by its first row; `undefined` if its time has come, which rows know by whole seconds only. */
-  async found(
-    { hashKey, expireTs = 0 }: TableRow,
-    withType: boolean,
-  ): Promise<FoundKey | undefined> {
-    const key = keyFrom(hashKey).slice();
-    const endsNow = expireTs !== 0 && (expireTs + EPOCH_2016_SECONDS - 1) * 1000 <= this.rows.now();
-    if (!withType && !endsNow) return { key, type: "" };
+  /** The keys of some heads. Only a type, or an expiry within the current second, needs a request. */
+  async found(heads: readonly TableRow[], withType: boolean): Promise<FoundKey[]> {
+    const now = this.rows.now();
+    const keys = heads.map(({ hashKey, expireTs = 0 }) => {
+      const key = keyFrom(hashKey);
+      const endsNow = expireTs !== 0 && (expireTs + EPOCH_2016_SECONDS - 1) * 1000 <= now;
+      return withType || endsNow ? this.#lookUp(key, withType) : { key, type: "" };
+    });
+    const found = keys.some((key) => key instanceof Promise) ? await Promise.all(keys) : keys;
+    return (found as (FoundKey | undefined)[]).filter((key) => key !== undefined);
+  }
+
+  /** `undefined` if the key has expired, which rows know by whole seconds only. */
+  async #lookUp(key: Uint8Array, withType: boolean): Promise<FoundKey | undefined> {
     const [type] = (await this.run(key, [{ name: "type", args: [key] }]))!;
     // What cannot be read is shown, so that a user looks at it.
     if (type?.kind !== "simple") return { key, type: "" };

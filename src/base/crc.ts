@@ -105,29 +105,33 @@ function crc64Halves(
   return { high: ~high >>> 0, low: ~low >>> 0 };
 }
 
-// CRC-32C, sliced by eight: TABLES_32C[k][b] is the checksum of byte b with k zero bytes behind it.
-const TABLES_32C = Array.from({ length: 8 }, () => new Int32Array(256));
-for (let i = 0; i < 256; i++) {
-  let crc = i;
-  for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
-  TABLES_32C[0]![i] = crc;
-}
-for (let k = 1; k < 8; k++) {
+/** Tables for slicing by eight: entry `256 * k + b` is the checksum of byte b with k zero bytes after it. */
+function slicedTables(polynomial: number): Int32Array {
+  const tables = new Int32Array(8 * 256);
   for (let i = 0; i < 256; i++) {
-    const before = TABLES_32C[k - 1]![i]!;
-    TABLES_32C[k]![i] = TABLES_32C[0]![before & 0xff]! ^ (before >>> 8);
+    let crc = i;
+    for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
+    tables[i] = crc;
   }
+  for (let i = 256; i < tables.length; i++) {
+    tables[i] = tables[tables[i - 256]! & 0xff]! ^ (tables[i - 256]! >>> 8);
+  }
+  return tables;
 }
-const JOINED_32C = Int32Array.from(TABLES_32C.flatMap((table) => [...table]));
 
-/** CRC-32C (Castagnoli) of `bytes`, unsigned: what LevelDB's own files carry. */
-export function crc32c(bytes: Uint8Array): number {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const t = JOINED_32C;
-  const sliced = bytes.length & ~7;
-  let crc = -1;
-  let i = 0;
-  for (; i < sliced; i += 8) {
+const TABLES_32 = slicedTables(0xedb88320);
+const TABLES_32C = slicedTables(0x82f63b78);
+
+function slicedCrc(
+  t: Int32Array,
+  view: DataView,
+  start: number,
+  end: number,
+  seed: number,
+): number {
+  let crc = ~seed;
+  let i = start;
+  for (; i + 8 <= end; i += 8) {
     const low = crc ^ view.getInt32(i, true);
     const high = view.getInt32(i + 4, true);
     crc = t[0x300 + (high & 0xff)]! ^ t[0x200 + ((high >>> 8) & 0xff)]! ^
@@ -135,11 +139,26 @@ export function crc32c(bytes: Uint8Array): number {
       t[0x700 + (low & 0xff)]! ^ t[0x600 + ((low >>> 8) & 0xff)]! ^
       t[0x500 + ((low >>> 16) & 0xff)]! ^ t[0x400 + (low >>> 24)]!;
   }
-  for (; i < bytes.length; i++) crc = nextCrc32c(crc, bytes[i]!);
-  return ~crc >>> 0;
+  for (; i < end; i++) crc = t[(crc ^ view.getUint8(i)) & 0xff]! ^ (crc >>> 8);
+  return ~crc;
+}
+
+/** From this length on, the native checksum is worth the view that it needs. */
+const NATIVE_BYTES_MIN = 160;
+
+/** {@link crc32} of a part of a buffer, as a signed number, which needs no allocation. */
+export function crc32Within(view: DataView, start: number, end: number, seed: number): number {
+  if (end - start < NATIVE_BYTES_MIN) return slicedCrc(TABLES_32, view, start, end, seed);
+  return crc32(new Uint8Array(view.buffer, view.byteOffset + start, end - start), seed >>> 0) | 0;
+}
+
+/** CRC-32C (Castagnoli) of `bytes`, unsigned: what LevelDB's own files carry. */
+export function crc32c(bytes: Uint8Array): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  return slicedCrc(TABLES_32C, view, 0, bytes.length, 0) >>> 0;
 }
 
 /** CRC-32C of one byte more. Begin with -1; the checksum of what was taken so far is `~crc >>> 0`. */
 export function nextCrc32c(crc: number, byte: number): number {
-  return TABLES_32C[0]![(crc ^ byte) & 0xff]! ^ (crc >>> 8);
+  return TABLES_32C[(crc ^ byte) & 0xff]! ^ (crc >>> 8);
 }

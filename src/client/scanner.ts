@@ -112,9 +112,14 @@ export class Scan implements AsyncIterable<TableRow> {
   }
 
   /** Yields batches of at least one row, which is cheaper than row by row. */
-  async *batches(): AsyncGenerator<TableRow[], void> {
+  batches(): AsyncGenerator<TableRow[], void> {
+    return this.readBatches(true);
+  }
+
+  /** @internal @param readsAhead False for a caller that usually stops after the first batch. */
+  async *readBatches(readsAhead: boolean): AsyncGenerator<TableRow[], void> {
     const parts = await this.#open(false);
-    for await (const stored of this.#read(parts)) {
+    for await (const stored of this.#read(parts, readsAhead)) {
       const rows = stored.map((row) => tableRow(row, this.#options));
       if (rows.length > 0) yield this.#zstd === undefined ? rows : this.#zstd.unpackRows(rows);
     }
@@ -130,9 +135,13 @@ export class Scan implements AsyncIterable<TableRow> {
   }
 
   /** The batches of all parts, several parts at a time; the first failure ends them all. */
-  async *#read(parts: readonly PartReader[]): AsyncGenerator<readonly Row[], void> {
+  async *#read(
+    parts: readonly PartReader[],
+    readsAhead = true,
+  ): AsyncGenerator<readonly Row[], void> {
     const waiting = parts.values();
     const ahead = new ReadAhead();
+    let paused: PartReader | undefined;
     const startNext = () => {
       const { value } = waiting.next();
       if (value !== undefined) ahead.start(value);
@@ -142,13 +151,17 @@ export class Scan implements AsyncIterable<TableRow> {
       while (!ahead.isEmpty) {
         const { reader, rows } = await abortable(this.#options.signal, () => ahead.take());
         // The server reads the next batch while this one is taken apart and used.
-        if (reader.isOver) startNext();
-        else ahead.start(reader);
+        const readNext = (): void => reader.isOver ? startNext() : ahead.start(reader);
         this.#pin = reader.pin;
         this.#hasResumed ||= reader.hasResumed;
+        if (readsAhead) readNext();
+        else paused = reader;
         yield rows;
+        paused = undefined;
+        if (!readsAhead) readNext();
       }
     } finally {
+      paused?.close();
       ahead.end();
     }
   }

@@ -1,5 +1,5 @@
-// Parts of a key range whose rows are all in memory. LevelDB reads ranges only asynchronously, so a synchronous evaluation reads
-// them from spans. docs/ARCHITECTURE.md, "Write batches and read views".
+// Parts of a key range whose rows are all in memory. A synchronous evaluation reads from spans what it cannot read from the engine at
+// once: ranges that are being written, that are long, or that were on disk. docs/ARCHITECTURE.md, "Write batches and read views".
 
 import { compareBytes, equalBytes, successor } from "../base/bytes.ts";
 import type { KeyRange } from "../base/key_ranges.ts";

@@ -128,7 +128,11 @@ export function userDataOf(stored: Uint8Array): Uint8Array {
 
 /** Whether a version 1 value is expired at `nowSeconds` (since 2016). */
 export function isExpired(stored: Uint8Array, nowSeconds: number): boolean {
-  const expireTs = getU32BE(stored, 0);
+  return hasPassed(getU32BE(stored, 0), nowSeconds);
+}
+
+/** {@link isExpired} by the expiry time of a value. */
+export function hasPassed(expireTs: number, nowSeconds: number): boolean {
   return expireTs > 0 && (expireTs <= nowSeconds || expireTs === TOMBSTONE_EXPIRE_TS);
 }
 

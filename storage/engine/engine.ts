@@ -7,6 +7,7 @@ import { isNoSpace } from "../../src/base/files.ts";
 import type { LiveRead } from "../../src/space/empty_spans.ts";
 import type { RowWatchers } from "./row_watchers.ts";
 import type { Entry, KnownRows, RowRange } from "../../src/schema/row_span.ts";
+import type { RowPage, Rows } from "../../src/schema/row_page.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import type { Checkpoint, LevelVersion, TableRun } from "./checkpoint.ts";
 
@@ -77,6 +78,8 @@ export interface EngineIterator {
    * reached (at least one entry while there is one; up to 64 KiB more than asked for); none when exhausted.
    */
   next(count: number, bytesMax?: number): Promise<Entry[]>;
+  /** As `next`, without an object for each row if they come from one page of the database. */
+  nextRows?(count: number, bytesMax?: number): Promise<Rows>;
   /** Makes `next` continue at a key within the range, or at the row that follows it. No call of `next` may be running. */
   seek(key: Uint8Array): void;
   close(): Promise<void>;
@@ -158,6 +161,12 @@ export interface Engine {
   write(ops: WriteBatch): Promise<void>;
   /** A snapshot of a range, with exactly what was applied before the call. It flushes nothing. */
   range(options: RangeOptions): EngineIterator;
+  /**
+   * Reads a range synchronously from the caches of the database, counting as a {@link RangeBudget} does.
+   *
+   * @returns `undefined` if that would need the disk, or exceed the budget.
+   */
+  cachedPages?(range: RowRange, budgetBytes: number): RowPage[] | undefined;
   /** Passes over user rows that pass a test, several times faster than a range. It may stop early. */
   skipRows?(from: Uint8Array, test: RowTest): Promise<SkippedRows>;
   /** As of now. Only inside of {@link ReplicaEngine.exclusive} if operations are applied. */

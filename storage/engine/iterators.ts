@@ -2,6 +2,7 @@
 
 import { EMPTY, successor } from "../../src/base/bytes.ts";
 import { compareHeads } from "../../src/schema/read_view.ts";
+import { entriesOf, EntryRows, type Rows } from "../../src/schema/row_page.ts";
 import type { ChangeCursor, WriteBatch } from "../../src/schema/write_batch.ts";
 import type { Probe } from "../../src/space/empty_spans.ts";
 import {
@@ -20,6 +21,16 @@ export function boundsOf(
   { gte, gt, lt, lte }: RangeOptions,
 ): [from: Uint8Array, to: Uint8Array | undefined] {
   return [gte ?? (gt ? successor(gt) : EMPTY), lte ? successor(lte) : lt];
+}
+
+/** {@link EngineIterator.nextRows} of any iterator. */
+export async function nextRows(
+  iterator: EngineIterator,
+  count: number,
+  bytesMax: number,
+): Promise<Rows> {
+  return await iterator.nextRows?.(count, bytesMax) ??
+    new EntryRows(await iterator.next(count, bytesMax));
 }
 
 /** A range of a database that is still opening. */
@@ -95,10 +106,23 @@ export class MergingIterator implements EngineIterator {
     this.#hasEnded = false;
   }
 
+  /** Whether all that is left is what the database has not returned yet. */
+  get #isPlain(): boolean {
+    return this.#changes.key === undefined && this.#at === this.#block.length;
+  }
+
+  async nextRows(count: number, bytesMax = Infinity): Promise<Rows> {
+    if (!this.#isPlain) return new EntryRows(await this.next(count, bytesMax));
+    const rows = await nextRows(this.#stored, count, bytesMax);
+    if (this.#probe === undefined || count <= 0 || bytesMax <= 0) return rows;
+    // A probe ends at the first row that does not expire.
+    this.#report(entriesOf(rows, rows.length > 0 && rows.expireTs(0) === 0 ? 1 : rows.length));
+    return rows;
+  }
+
   async next(count: number, bytesMax = Infinity): Promise<Entry[]> {
-    const isPlain = this.#changes.key === undefined && this.#at === this.#block.length;
     const entries =
-      await (isPlain ? this.#stored.next(count, bytesMax) : this.#merge(count, bytesMax));
+      await (this.#isPlain ? this.#stored.next(count, bytesMax) : this.#merge(count, bytesMax));
     if (count > 0 && bytesMax > 0) this.#report(entries);
     return entries;
   }

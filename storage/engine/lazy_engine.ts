@@ -23,6 +23,8 @@ import {
   type RangeOptions,
 } from "./engine.ts";
 import { LateIterator, MergingIterator } from "./iterators.ts";
+import type { RowPage } from "../../src/schema/row_page.ts";
+import type { RowRange } from "../../src/schema/row_span.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import type { Checkpoint, LevelVersion } from "./checkpoint.ts";
@@ -183,6 +185,10 @@ export class LazyEngine implements Database {
     this.#checkOpen();
     if (!this.#exists) return new MergingIterator(NO_ROWS, this.#rows, options);
     return new LateIterator(this.#whenOpen((engine) => engine.range(options)));
+  }
+
+  cachedPages(range: RowRange, budgetBytes: number): RowPage[] | undefined {
+    return this.#use()?.cachedPages?.(range, budgetBytes);
   }
 
   snapshot(): EngineSnapshot {

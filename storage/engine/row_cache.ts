@@ -116,6 +116,11 @@ export class RowCache implements RowMemory {
     return { rows, edge: undefined };
   }
 
+  /** Whether a range starts in a span that is in use. */
+  hasSpanAt(range: RowRange): boolean {
+    return this.#spans.near(range.from).some((span) => !span.missed && span.hasStartOf(range));
+  }
+
   #spanAt(range: RowRange): RowSpan | undefined {
     for (const span of this.#spans.near(range.from)) {
       if (span.missed !== undefined || !span.hasStartOf(range)) continue;

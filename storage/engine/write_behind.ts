@@ -30,6 +30,8 @@ import { HASH_SEED } from "./recent_rows.ts";
 import { evictRanges, RowCache } from "./row_cache.ts";
 import { RowWatchers } from "./row_watchers.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
+import type { RowPage } from "../../src/schema/row_page.ts";
+import type { RowRange } from "../../src/schema/row_span.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import { EmptySpans } from "../../src/space/empty_spans.ts";
@@ -232,6 +234,14 @@ export class WriteBehindEngine implements ReplicaEngine {
     const probe = range && this.#loads === 0 ? this.#empty.probe(range, live) : undefined;
     // The database may already have the batch that is being written. Merging it again changes nothing.
     return new MergingIterator(stored, this.#view, options, probe);
+  }
+
+  /** A range that has a span or buffered changes is left to the spans, which merge them once for many reads. */
+  cachedPages(range: RowRange, budgetBytes: number): RowPage[] | undefined {
+    if (this.#closing !== undefined) throw closedError();
+    const isBuffered = this.#view.cursor(range.from, range.to).key !== undefined;
+    if (isBuffered || this.kept.hasSpanAt(range)) return undefined;
+    return this.#engine.cachedPages?.(range, budgetBytes);
   }
 
   snapshot(): EngineSnapshot {

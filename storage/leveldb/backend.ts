@@ -1,11 +1,11 @@
 // The interface to one open LevelDB database, which both addons implement. It knows nothing of replicas or their write buffers.
 // docs/internals/storage.md, "The two addons".
 
+import type { RowPage } from "../../src/schema/row_page.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import type {
   CompactionControl,
   EngineActivity,
-  Entry,
   RangeOptions,
   RowTest,
   SkippedRows,
@@ -41,12 +41,12 @@ export interface BackendOptions {
 /** Reads a range as of its creation. Only one call may run at a time, except for `close`. */
 export interface Cursor {
   /** Returns up to so many rows, and fewer if they are large. An empty page means the end. */
-  page(rowsMax: number): Promise<Entry[]>;
+  page(rowsMax: number): Promise<RowPage>;
   /**
    * As `page`, but returns `undefined` and stays in place if the page would exceed a budget. It may not follow a call of `page`,
-   * or the end. The published addon cannot bound a page, and lacks it.
+   * or the end. It returns without a promise if the caches have the page. The published addon cannot bound a page, and lacks it.
    */
-  shortPage?(rowsMax: number, budgetBytes: number): Promise<Entry[] | undefined>;
+  shortPage?(rowsMax: number, budgetBytes: number): RowPage | Promise<RowPage | undefined>;
   /** The next page is known to be empty. */
   readonly hasEnded?: boolean;
   seek(key: Uint8Array): void;

@@ -27,6 +27,8 @@ import {
 } from "../engine/engine.ts";
 import { RestoredVersions } from "../engine/restore_time.ts";
 import { openBackend } from "./addon/level_library.ts";
+import { entriesOf, EntryRows, RowPage, type Rows } from "../../src/schema/row_page.ts";
+import type { RowRange } from "../../src/schema/row_span.ts";
 import type { Backend, BackendOptions, Cursor, PinnedVersion } from "./backend.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
@@ -106,6 +108,13 @@ export async function describeLevel(
   }
 }
 
+/** The binding passes at most 512 entries on the event loop, including overwritten and deleted ones. */
+const CACHED_PAGE_ROWS = 256;
+
+function entriesOfAll(pages: readonly RowPage[]): Entry[] {
+  return pages.length === 1 ? entriesOf(pages[0]!) : pages.flatMap((page) => entriesOf(page));
+}
+
 /** An iterator or a snapshot. */
 interface Reader {
   close(): Promise<void> | void;
@@ -131,6 +140,7 @@ export class LevelEngine implements ClosableDatabase {
   #inputBytes = 0;
   /** The expected size of a fetched row: a decaying maximum, which starts high because nothing is known yet. */
   #fetchedRowBytes = 256 * 1024;
+
   #closing: Promise<void> | undefined;
 
   constructor(backend: Backend, dir: string, check: RowCheck, memory: BackendOptions["memory"]) {
@@ -227,12 +237,21 @@ export class LevelEngine implements ClosableDatabase {
   }
 
   range(options: RangeOptions): EngineIterator {
+    return this.#iterator(options);
+  }
+
+  #iterator(options: RangeOptions): LevelIterator {
     try {
       const [cursor, pinned] = [this.#open.cursor(options), this.#memory?.pinned()];
       return new LevelIterator(cursor, this.#check, options, this.#readers, pinned);
     } catch (error) {
       throw engineError("Cannot open a range", error);
     }
+  }
+
+  cachedPages({ from, to, reverse, count }: RowRange, budgetBytes: number): RowPage[] | undefined {
+    if (this.#cold.areLikely) return undefined;
+    return this.#iterator({ gte: from, lt: to, reverse }).readCached(count, budgetBytes);
   }
 
   skipRows(from: Uint8Array, test: RowTest): Promise<SkippedRows> {
@@ -382,15 +401,24 @@ class LevelIterator implements EngineIterator {
   }
 
   async next(count: number, bytesMax: number = Infinity): Promise<Entry[]> {
+    return entriesOfAll(await this.#nextPages(count, bytesMax));
+  }
+
+  async nextRows(count: number, bytesMax: number = Infinity): Promise<Rows> {
+    const pages = await this.#nextPages(count, bytesMax);
+    return pages.length === 1 ? pages[0]! : new EntryRows(entriesOfAll(pages));
+  }
+
+  async #nextPages(count: number, bytesMax: number): Promise<RowPage[]> {
     const [cursor, budget] = [this.#cursor, this.#budget];
-    const entries: Entry[] = [];
+    const pages: RowPage[] = [];
     try {
-      for (let bytes = 0; entries.length < count && bytes < bytesMax;) {
+      for (let bytes = 0; count > 0 && bytes < bytesMax;) {
         if (this.#closing !== undefined) throw closedError();
         if (cursor.hasEnded === true) break;
         const page = await (isShort(budget)
-          ? cursor.shortPage?.(count - entries.length, budget!.leftBytes)
-          : cursor.page(count - entries.length));
+          ? cursor.shortPage?.(count, budget!.leftBytes)
+          : cursor.page(count));
         if (page === undefined) {
           budget!.extend();
           continue;
@@ -398,19 +426,46 @@ class LevelIterator implements EngineIterator {
         if (page.length === 0) {
           break;
         }
-        const before = bytes;
-        for (const { 0: key, 1: stored } of page) {
-          entries.push([key, this.#hasValues ? this.#check.open(key, stored)! : stored]);
-          bytes += key.length + stored.length;
-        }
-        budget?.spend(bytes - before + BUDGET_ROW_BYTES * page.length);
-        // A scan without values discards them, which produces garbage without any network traffic.
-        threadMemory.allocated(bytes - before);
+        const pageBytes = this.#verify(page);
+        pages.push(page);
+        count -= page.length;
+        bytes += pageBytes;
+        budget?.spend(pageBytes + BUDGET_ROW_BYTES * page.length);
       }
     } catch (error) {
       throw this.#check.failed("Cannot read a range", error);
     }
-    return entries;
+    return pages;
+  }
+
+  /** Reads the first rows without waiting, and closes the iterator. @returns `undefined` unless all are cached and within the budget. */
+  readCached(count: number, budgetBytes: number): RowPage[] | undefined {
+    const pages: RowPage[] = [];
+    try {
+      while (count > 0 && this.#cursor.hasEnded !== true) {
+        if (budgetBytes <= 0) return undefined;
+        const page = this.#cursor.shortPage?.(Math.min(count, CACHED_PAGE_ROWS), budgetBytes);
+        // A thread now reads the page into the cache. The caller's next read reports any error.
+        if (!(page instanceof RowPage)) return void page?.catch(() => {});
+        budgetBytes -= this.#verify(page) + BUDGET_ROW_BYTES * page.length;
+        count -= page.length;
+        pages.push(page);
+      }
+      return pages;
+    } catch (error) {
+      throw this.#check.failed("Cannot read a range", error);
+    } finally {
+      this.close().catch(() => {});
+    }
+  }
+
+  /** @returns The bytes of the page as it was stored. */
+  #verify(page: RowPage): number {
+    const bytes = page.dataBytes;
+    // A scan without values discards them, which produces garbage without any network traffic.
+    threadMemory.allocated(bytes);
+    if (this.#hasValues) this.#check.openPage(page);
+    return bytes;
   }
 
   seek(key: Uint8Array): void {

@@ -6,7 +6,8 @@
 import { blocks } from "../../src/base/block_pool.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
 import { plainBytes } from "../../src/base/bytes.ts";
-import { crc32 } from "../../src/base/crc.ts";
+import { crc32, crc32Within } from "../../src/base/crc.ts";
+import { OFFSETS_PER_ROW, type RowPage } from "../../src/schema/row_page.ts";
 import { EngineError } from "../engine/engine.ts";
 import type { RestoredVersions } from "../engine/restore_time.ts";
 import { engineError } from "./level_errors.ts";
@@ -73,6 +74,27 @@ export class RowCheck {
     }
   }
 
+  /** As {@link open}, for all rows of a page, which is changed in place. @throws {EngineError} */
+  openPage(page: RowPage): void {
+    if (!this.hasChecksums) return;
+    const { offsets } = page;
+    const [keys, values] = [viewOf(page.keys), viewOf(page.values)];
+    for (let at = 0; at < offsets.length; at += OFFSETS_PER_ROW) {
+      const start = offsets[at + 2]!;
+      const end = offsets[at + 3] = offsets[at + 3]! - ROW_CHECKSUM_BYTES;
+      const seed = crc32Within(keys, offsets[at]!, offsets[at + 1]!, 0);
+      if (end >= start && crc32Within(values, start, end, seed) === values.getInt32(end)) continue;
+      const error = damagedRow(page.key(at / OFFSETS_PER_ROW));
+      this.damage ??= error.message;
+      throw error;
+    }
+    for (let row = 0; this.restored !== undefined && row < page.length; row++) {
+      // It changes only the header.
+      const value = page.value(row);
+      value.set(this.restored.fromDisk(page.key(row), value));
+    }
+  }
+
   /** The error of a failed operation. Corruption that LevelDB reports is recorded like that of a row. */
   failed(what: string, cause: unknown): EngineError {
     const error = engineError(what, cause);
@@ -80,6 +102,10 @@ export class RowCheck {
     this.#onFailure?.(error);
     return error;
   }
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** @returns The value, a view. @throws {EngineError} `corruption` if it is not what was stored under the key. */

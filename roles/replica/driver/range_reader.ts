@@ -4,13 +4,10 @@
 // readers as there are, and a turn would last until the last of them is done.
 
 import { compareBytes } from "../../../src/base/bytes.ts";
-import { isExpired } from "../../../src/schema/value_format.ts";
-import {
-  type EngineIterator,
-  type Entry,
-  isShort,
-  type RangeBudget,
-} from "../../../storage/engine/engine.ts";
+import { EMPTY_PAGE, type Rows } from "../../../src/schema/row_page.ts";
+import { hasPassed } from "../../../src/schema/value_format.ts";
+import { nextRows } from "../../../storage/engine/iterators.ts";
+import { type EngineIterator, isShort, type RangeBudget } from "../../../storage/engine/engine.ts";
 
 /** Rows and bytes of one block. */
 export interface BlockSize {
@@ -44,13 +41,19 @@ export interface ReaderOptions {
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
 }
 
+function areExpired(rows: Rows, nowSeconds: number): boolean {
+  let row = 0;
+  while (row < rows.length && hasPassed(rows.expireTs(row), nowSeconds)) row++;
+  return row === rows.length;
+}
+
 /** See the file comment. Close it always. */
 export class RangeReader {
   readonly #iterator: EngineIterator;
   readonly #options: ReaderOptions;
-  #block: readonly Entry[] = [];
+  #block: Rows = EMPTY_PAGE;
   #at = 0;
-  #ahead: Promise<readonly Entry[]> | undefined;
+  #ahead: Promise<Rows> | undefined;
   #ended = false;
   /** Blocks are small after a seek, because another one may follow, and then double. */
   #rowsMax = Infinity;
@@ -72,13 +75,12 @@ export class RangeReader {
     const { budget, endOfTurn, nowSeconds } = this.#options;
     const readsAhead = this.#options.readsAhead === true && !isShort(budget);
     const isFirst = this.#block.length === 0;
-    const isSkipping = !isFirst && nowSeconds !== undefined &&
-      this.#block.every(([, stored]) => isExpired(stored, nowSeconds));
+    const isSkipping = !isFirst && nowSeconds !== undefined && areExpired(this.#block, nowSeconds);
     const atOnce = isSkipping ? SKIPPING_BLOCK : this.#options.atOnce?.() ?? BLOCK;
     const wanted = isSkipping && rows > 1 ? Math.max(rows, 16 * this.#block.length) : rows;
     const count = readsAhead ? atOnce.rows : Math.max(1, Math.min(wanted, atOnce.rows));
     const reading = this.#ahead ??
-      this.#iterator.next(Math.min(count, this.#rowsMax), atOnce.bytes);
+      nextRows(this.#iterator, Math.min(count, this.#rowsMax), atOnce.bytes);
     this.#ahead = undefined;
     this.#block = await reading;
     this.#at = 0;
@@ -86,7 +88,7 @@ export class RangeReader {
     if (this.#ended) return false;
     this.#seekIfUseful();
     if (readsAhead) {
-      this.#ahead = this.#iterator.next(Math.min(atOnce.rows, this.#rowsMax), atOnce.bytes);
+      this.#ahead = nextRows(this.#iterator, Math.min(atOnce.rows, this.#rowsMax), atOnce.bytes);
       // The reader of the block hears of its failure.
       this.#ahead.catch(() => {});
     }
@@ -98,26 +100,31 @@ export class RangeReader {
 
   #seekIfUseful(): void {
     // A block of large values has few rows.
-    const [first] = this.#block.at(-SEEK_RUN_ROWS) ?? this.#block[0]!;
-    const target = this.#options.skipTo?.(first);
-    const isUseful = target !== undefined && compareBytes(this.#block.at(-1)![0], target) < 0;
+    const block = this.#block;
+    const target = this.#options.skipTo?.(block.key(Math.max(0, block.length - SEEK_RUN_ROWS)));
+    const isUseful = target !== undefined && compareBytes(block.key(block.length - 1), target) < 0;
     if (isUseful) this.#iterator.seek(target);
     this.#rowsMax = isUseful ? 2 * SEEK_RUN_ROWS : 2 * this.#rowsMax;
   }
 
   /** An estimate of its memory: the block, the one that is read ahead, and the engine's copy of that. */
   get heldBytes(): number {
-    return 3 * this.#block.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+    return 3 * this.#block.dataBytes;
   }
 
-  /** The next row of the block; `undefined` if it is used up: then call {@link fill}. */
-  take(): Entry | undefined {
+  /** The rows that {@link take} refers to, until the next call of {@link fill}. */
+  get block(): Rows {
+    return this.#block;
+  }
+
+  /** The position of the next row in the block; -1 if that is used up: then call {@link fill}. */
+  take(): number {
     const { shows } = this.#options;
     while (this.#at < this.#block.length) {
-      const entry = this.#block[this.#at++]!;
-      if (shows === undefined || shows(entry[0])) return entry;
+      const row = this.#at++;
+      if (shows === undefined || shows(this.#block.key(row))) return row;
     }
-    return undefined;
+    return -1;
   }
 
   close(): Promise<void> {

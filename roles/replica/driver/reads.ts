@@ -30,7 +30,12 @@ import {
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import type { Filter } from "../../../src/schema/types.ts";
-import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
+import {
+  expireTsOf,
+  hasPassed,
+  isExpired,
+  VALUE_HEADER_BYTES,
+} from "../../../src/schema/value_format.ts";
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
 import {
   isShort,
@@ -221,13 +226,16 @@ export async function readMultiGetRange(
     // One row more than wanted: only a row behind the limit makes the answer incomplete. And as many as were looked at so
     // far: 3000 expired rows in front of 10 wanted ones are fetched in 17 blocks instead of 273.
     while (!stopped && await reader.fill(Math.max(rowsMax - rows.count + 1, examined))) {
-      for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
+      const { block } = reader;
+      for (let row = reader.take(); row >= 0; row = reader.take()) {
         examined++;
-        last = entry[0].subarray(2 + hashKey.length);
-        if (!isExpired(entry[1], scope.nowSeconds) && matchesFilter(last, sortKeyFilter)) {
-          const expireTs = expireTsOf(entry[1]) || undefined;
-          const value = noValue ? undefined : values?.of(...entry) ?? userDataOf(entry[1]);
-          rows.add(last, value instanceof Promise ? await value : value, expireTs);
+        last = block.key(row, 2 + hashKey.length);
+        const expireTs = block.expireTs(row);
+        if (!hasPassed(expireTs, nowSeconds) && matchesFilter(last, sortKeyFilter)) {
+          const value = noValue
+            ? undefined
+            : values?.of(block.key(row), block.value(row)) ?? block.value(row, VALUE_HEADER_BYTES);
+          rows.add(last, value instanceof Promise ? await value : value, expireTs || undefined);
         }
         stopped = rows.count >= rowsMax || rows.dataBytes >= bytesMax ||
           examined >= scope.limits.multiGetExaminedMax;
@@ -292,10 +300,11 @@ export async function readSortKeyCount(
   try {
     while (await reader.fill()) {
       if (last !== EMPTY || !isShort(budget)) await nextSlice(scope);
-      for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
-        last = entry[0];
-        if (!isExpired(entry[1], nowSeconds)) count++;
+      let taken = -1;
+      for (let row = reader.take(); row >= 0; row = reader.take()) {
+        if (!hasPassed(reader.block.expireTs(taken = row), nowSeconds)) count++;
       }
+      if (taken >= 0) last = reader.block.key(taken);
       if (now() <= until) continue;
       if (!takesParts) return { count: -1, isPart: false, rest: undefined };
       return { count, isPart: true, rest: successor(last.subarray(2 + hashKey.length)) };

@@ -19,13 +19,12 @@ import {
 } from "../../../src/schema/key_format.ts";
 import { mayContinue } from "../../../src/schema/access.ts";
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
+import type { Rows } from "../../../src/schema/row_page.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
-  expireTsOf,
-  isExpired,
+  hasPassed,
   secondsSince2016,
   timestampUsOf,
-  userDataOf,
   VALUE_HEADER_BYTES,
 } from "../../../src/schema/value_format.ts";
 import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
@@ -311,14 +310,16 @@ async function readBatch(
   // One row more than wanted shows whether the scan continues.
   while (!stopped && await reader.fill(Math.max(rowsMax - rows.count + 1, examined))) {
     let last: Uint8Array | undefined;
-    for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
+    const { block } = reader;
+    for (let row = reader.take(); row >= 0; row = reader.take()) {
       examined++;
-      last = entry[0];
-      if (values?.shows(...entry, nowSeconds) !== false && matches(entry, request, nowSeconds)) {
+      const key = last = block.key(row);
+      const isShown = values?.shows(key, block.value(row), nowSeconds) !== false;
+      if (isShown && !hasPassed(block.expireTs(row), nowSeconds) && matches(key, request)) {
         matched++;
-        const value = values?.of(...entry);
+        const value = values?.of(key, block.value(row));
         if (!request.countOnly) {
-          addRow(rows, entry, scan, value instanceof Promise ? await value : value);
+          addRow(rows, key, block, row, request, value instanceof Promise ? await value : value);
         }
       }
       stopped = rows.count >= rowsMax || rows.dataBytes >= limits.scanBytesMax ||
@@ -333,11 +334,12 @@ async function readBatch(
   return { rows, count: request.countOnly ? matched : 0, more: await reader.fill(rowsMax) };
 }
 
-/** Whether a row lives, and passes the filters. */
-function matches([key, stored]: Entry, request: GetScannerRequest, nowSeconds: number): boolean {
-  if (isExpired(stored, nowSeconds)) return false;
-  const { hashKeyFilter, sortKeyFilter } = request;
+/** Whether a raw key passes the filters. */
+function matches(key: Uint8Array, { hashKeyFilter, sortKeyFilter }: GetScannerRequest): boolean {
   if (hashKeyFilter.type === "none" && sortKeyFilter.type === "none") return true;
+  // The length decides most rows of a listing of Redis keys, without taking the key apart.
+  const sortKeyBytes = key.length - 2 - (key[0]! << 8 | key[1]!);
+  if (sortKeyFilter.type === "exact" && sortKeyBytes !== sortKeyFilter.pattern.length) return false;
   const parts = decodeKey(key);
   return parts !== undefined && matchesFilter(parts.hashKey, hashKeyFilter) &&
     matchesFilter(parts.sortKey, sortKeyFilter);
@@ -367,24 +369,27 @@ function nextCandidate(
 /** @param shown The value to return, if it may differ from the stored one. */
 function addRow(
   rows: RowBlock,
-  [key, stored]: Entry,
-  { request }: OpenScan,
+  key: Uint8Array,
+  block: Rows,
+  row: number,
+  request: GetScannerRequest,
   shown: Uint8Array | undefined,
 ): void {
   if (request.returnVersion && !request.noValue) {
+    const stored = block.value(row);
     return rows.add(
       key,
       shown ? concatBytes([stored.subarray(0, VALUE_HEADER_BYTES), shown]) : stored,
     );
   }
-  const value = request.noValue ? undefined : shown ?? userDataOf(stored);
-  rows.add(key, value, timeOf(stored, request));
+  const value = request.noValue ? undefined : shown ?? block.value(row, VALUE_HEADER_BYTES);
+  rows.add(key, value, timeOf(block, row, request));
 }
 
-/** What the row tells of its times, in seconds since 2016. */
-function timeOf(stored: Uint8Array, request: GetScannerRequest): number | undefined {
-  if (request.returnWriteTs) return secondsSince2016(timestampUsOf(stored) / 1000);
-  return request.returnExpireTs ? expireTsOf(stored) : undefined;
+/** The time that the request wants of a row, in seconds since 2016. */
+function timeOf(block: Rows, row: number, request: GetScannerRequest): number | undefined {
+  if (request.returnWriteTs) return secondsSince2016(timestampUsOf(block.value(row)) / 1000);
+  return request.returnExpireTs ? block.expireTs(row) : undefined;
 }
 
 /** The raw keys to read; `undefined` if there are none. Rows of the replica itself are never inside. */

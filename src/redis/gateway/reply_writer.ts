@@ -3,7 +3,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
-import { doubleText, type Reply } from "../evaluator/values/reply.ts";
+import { doubleText, encodedItemsOf, type Reply, ReplyReader } from "../evaluator/values/reply.ts";
 import type { ListKind } from "../evaluator/view/paging.ts";
 
 /** Version of the protocol that a client speaks. */
@@ -51,7 +51,9 @@ export function writeReply(out: OutBuffer, reply: FrontReply, version: RespVersi
       return bulk(out, reply.value);
     case "double": {
       const text = doubleText(reply.value);
-      return version === 2 ? bulk(out, utf8(text)) : line(out, ",", text);
+      if (version === 3) return line(out, ",", text);
+      head(out, "$", text.length);
+      return asciiLine(out, text);
     }
     case "verbatim": {
       if (version === 2) return bulk(out, utf8(reply.text));
@@ -72,15 +74,46 @@ export function writeReply(out: OutBuffer, reply: FrontReply, version: RespVersi
 
 function items(
   out: OutBuffer,
-  { kind, items }: Extract<Reply, { readonly items: readonly Reply[] }>,
+  list: Extract<Reply, { readonly items: readonly Reply[] }>,
   version: RespVersion,
 ): void {
-  const hasPairs = isPaired(kind, version);
-  listHead(out, kind, items.length, version);
-  for (let i = 0; i < items.length; i++) {
+  const encoded = encodedItemsOf(list);
+  const reader = encoded && new ReplyReader(encoded.bytes);
+  const count = encoded?.count ?? list.items.length;
+  const hasPairs = isPaired(list.kind, version);
+  listHead(out, list.kind, count, version);
+  if (encoded !== undefined) out.reserve(encoded.bytes.length + 6 * count);
+  for (let i = 0; i < count; i++) {
     if (hasPairs && i % 2 === 0) head(out, "*", 2);
-    writeReply(out, items[i]!, version);
+    if (reader === undefined) writeReply(out, list.items[i]!, version);
+    else transcode(out, reader, version);
   }
+}
+
+/** Shorter strings are copied byte by byte, which costs less than a view of them. */
+const VIEW_BYTES_MIN = 64;
+
+/** Writes the next reply of a reader. */
+function transcode(out: OutBuffer, reader: ReplyReader, version: RespVersion): void {
+  const length = reader.enterBytes();
+  if (length < 0) return writeReply(out, reader.next(2), version);
+  const { bytes: source, at: start } = reader;
+  reader.at += length;
+  if (length >= VIEW_BYTES_MIN) return bulk(out, source.subarray(start, start + length));
+  head(out, "$", length);
+  out.reserve(length + 2);
+  const { bytes, end } = out;
+  for (let i = 0; i < length; i++) bytes[end + i] = source[start + i]!;
+  bytes[end + length] = CR;
+  bytes[end + length + 1] = LF;
+  out.end = end + length + 2;
+}
+
+function asciiLine(out: OutBuffer, text: string): void {
+  out.reserve(text.length + 2);
+  for (let i = 0; i < text.length; i++) out.bytes[out.end++] = text.charCodeAt(i);
+  out.bytes[out.end++] = CR;
+  out.bytes[out.end++] = LF;
 }
 
 /** Whether every two items of a list are wrapped in an array. */

@@ -118,7 +118,7 @@ Deno.test("An error releases the locks before the commit is sent, but not afterw
 });
 
 Deno.test("A lock conflict that the servers report ends the attempt, however late it is", () => {
-  for (const attempt of [1, OPTIMISTIC_ATTEMPTS_MAX + 1]) {
+  for (const attempt of [OPTIMISTIC_ATTEMPTS_MAX, OPTIMISTIC_ATTEMPTS_MAX + 1]) {
     const run = begin(ABC, { attempt });
     assert.equal(run.take("prepared", { responses: [DONE, LOCKED] }), "release b; finish locked");
     assert.equal(run.action.outcome.part.id, "c");

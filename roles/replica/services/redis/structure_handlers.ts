@@ -5,7 +5,9 @@
 // docs/internals/redis-format.md.
 
 import { ByteSlab } from "../../../../src/base/byte_slab.ts";
-import { EMPTY } from "../../../../src/base/bytes.ts";
+import { compareBytes, EMPTY } from "../../../../src/base/bytes.ts";
+import type { RowPage } from "../../../../src/schema/row_page.ts";
+import { BUDGET_ROW_BYTES } from "../../../../storage/engine/engine.ts";
 import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
@@ -119,6 +121,10 @@ const AGE_MS_MAX = 600_000;
 
 /** While rows are on disk, a pipeline reads so many keys at most: they are fetched before their size is known. */
 const COLD_COMMANDS_MAX = 16;
+
+/** The range budget within which one evaluation reads straight from the engine, which takes about a millisecond, and the cost of a seek. */
+const DIRECT_BYTES_MAX = 1024 * 1024;
+const DIRECT_READ_COST = 8 * 1024;
 
 /** Requests that wait for a key, per shard, and for how long at most before they are told to ask again, ms. */
 const WAITING_MAX = 10_000;
@@ -513,6 +519,7 @@ class ReadSource implements RowSource {
   readonly #ages: KeyAges | undefined;
   /** The lowest age of the keys that the current command has read. */
   #ageMs = 0;
+  #directBytes = DIRECT_BYTES_MAX;
   /** The same for each command that has been evaluated, if ages were requested. */
   agesUs: number[] | undefined;
 
@@ -564,6 +571,18 @@ class ReadSource implements RowSource {
     return stored;
   }
 
+  pages(range: RowRange): readonly RowPage[] | undefined {
+    if (this.#directBytes <= 0 || range.count <= 0 || compareBytes(range.from, range.to) >= 0) {
+      return undefined;
+    }
+    const pages = this.#engine.cachedPages?.(range, this.#directBytes);
+    for (const { keys, length } of pages ?? []) {
+      this.#directBytes -= keys.length + BUDGET_ROW_BYTES * length;
+    }
+    this.#directBytes -= DIRECT_READ_COST;
+    return pages;
+  }
+
   want(range: RowRange): void {
     this.#missing.want(range);
   }
@@ -588,6 +607,8 @@ const EMPTY_STRING = encodeValue(EMPTY, 0, 0);
 /** Shows every key that exists as an empty string, and nothing else. */
 class ExistenceSource extends ReadSource {
   override readonly view: ReadView = new ReadView([], this);
+
+  override pages(): undefined {}
 
   override shows(key: Uint8Array): boolean {
     return isHeadKey(key);

@@ -1,12 +1,12 @@
 // Unions, intersections and differences of sets and sorted sets. A set counts as a sorted one whose scores are all 1. Every
-// member that is looked at is read; an intersection reads the smallest set and asks the others.
+// member that is looked at is read; an intersection reads the smallest set and looks its members up in the others.
 
 import { compareBytes, equalBytes } from "../../../base/bytes.ts";
 import { type Command, commandsOf } from "./command.ts";
 import { type Args, onlyOption, SYNTAX_ERROR, wordOf, WRONG_TYPE } from "../values/arguments.ts";
 import { bytes, double, integer, Refusal } from "../values/reply.ts";
-import type { CommandContext, Handler } from "../view/context.ts";
-import { type CollectionHead, MEMBER_HEAD_BYTES, restOf, scoreOf } from "../formats/heads.ts";
+import { type CommandContext, type Handler, rowBudgetOf } from "../view/context.ts";
+import { type CollectionHead, nameIn, scoreOf } from "../formats/heads.ts";
 import { countArg, doubleArg, intArg } from "../values/numbers.ts";
 import type { Scored } from "../types/sorted_ranges.ts";
 import { scoreOfMember } from "./sorted_sets.ts";
@@ -35,11 +35,19 @@ type Aggregate = (a: number, b: number) => number;
 /** What each member costs beside its row: to compare it with others, or to look for it. */
 const STEPS_PER_MEMBER = 10;
 
+/** A lookup costs about as much as this many rows of a range, and across partitions it needs a further round of requests. */
+const ROWS_PER_LOOKUP = 4;
+/** Sets are read whole in place of lookups only if all of them together have at most this many members. */
+const READ_WHOLE_MAX = 4096;
+
 /** One of the sets that go in. */
 class Source {
   readonly #context: CommandContext;
   readonly #key: StructureKey;
   readonly #head: CollectionHead | undefined;
+  /** All members, if they were read, and how many of them precede the last lookup. */
+  #members: readonly Scored[] | undefined;
+  #passed = 0;
 
   /** @param maySort Sorted sets are taken, too. */
   constructor(context: CommandContext, name: Uint8Array, maySort: boolean) {
@@ -63,13 +71,31 @@ class Source {
     this.#context.pay(head.members * STEPS_PER_MEMBER);
     return mapPages(memberPages(this.#context, this.#key, head.generation, "member"), (row) => {
       const score = weighted(head.type === "zset" ? scoreOf(row.value) : 1, weight);
-      return { member: row.sortKeyFrom?.(MEMBER_HEAD_BYTES) ?? restOf(row.sortKey), score };
+      return { member: nameIn(row), score };
+    });
+  }
+
+  /** Prepares about `lookups` calls of {@link scoreOf}, in ascending order of their members. */
+  expectLookups(lookups: number): void {
+    if (this.size > ROWS_PER_LOOKUP * lookups || this.#head === undefined) return;
+    const { generation, type } = this.#head;
+    this.#passed = 0;
+    this.#members = this.#key.members(generation, "member").map((row) => {
+      return { member: nameIn(row), score: type === "zset" ? scoreOf(row.value) : 1 };
     });
   }
 
   scoreOf(member: Uint8Array): number | undefined {
     const head = this.#head;
     if (head === undefined) return undefined;
+    if (this.#members !== undefined) {
+      for (; this.#passed < this.#members.length; this.#passed++) {
+        const next = this.#members[this.#passed]!;
+        const order = compareBytes(next.member, member);
+        if (order >= 0) return order === 0 ? next.score : undefined;
+      }
+      return undefined;
+    }
     this.#context.pay(STEPS_PER_MEMBER);
     if (head.type === "zset") return scoreOfMember({ key: this.#key, head }, member);
     return this.#key.getMember(head.generation, "member", member) === undefined ? undefined : 1;
@@ -123,13 +149,19 @@ function solve(context: CommandContext, asked: Question): Pages<Scored> {
     // The merge is stable, which a sum of floats depends on.
     return distinct(mergePages(parts, (a, b) => compareBytes(a.member, b.member)), aggregate);
   }
-  const [first, ...others] = sources;
+  const first = sources[0]!;
+  const smallest = sources.reduce((a, b) => b.size < a.size ? b : a);
+  const leading = operation === "diff" ? first : smallest;
+  const others = sources.filter((source) => source !== leading);
+  const total = sources.reduce((sum, { size }) => sum + size, 0);
+  if (context.mode.kind !== "paged" && total <= Math.min(READ_WHOLE_MAX, rowBudgetOf(context))) {
+    for (const other of others) other.expectLookups(Math.min(leading.size, limit));
+  }
   if (operation === "diff") {
     const isAlone = ({ member }: Scored): boolean =>
       others.every((other) => other.scoreOf(member) === undefined);
-    return joinPages(context, first!.all(), (page) => page.filter(isAlone));
+    return joinPages(context, first.all(), (page) => page.filter(isAlone));
   }
-  const smallest = sources.reduce((a, b) => b.size < a.size ? b : a);
   const common = joinPages(context, smallest.all(), (page) => intersect(asked, smallest, page));
   return slicePages(common, 0, limit);
 }

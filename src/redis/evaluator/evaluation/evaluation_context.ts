@@ -16,6 +16,7 @@ import {
 import {
   EPOCH_2016_SECONDS,
   expireTsOf,
+  hasPassed,
   isExpired,
   userDataOf,
 } from "../../../schema/value_format.ts";
@@ -34,6 +35,7 @@ import { BASE_LIMITS, type Limits, STEPS_PER_ROW, TooLarge } from "../values/lim
 import type { StoredRow } from "../formats/rows.ts";
 import { generationOf, isRequestRow } from "../formats/heads.ts";
 import type { EvaluationMemory } from "../view/evaluation_memory.ts";
+import type { RowPage } from "../../../schema/row_page.ts";
 import type { RowRange } from "../../../schema/row_span.ts";
 import { ListingsNeeded, wantedListing } from "../commands/scripts/listings.ts";
 import { HashKeyView, type RawRows } from "../view/key_view.ts";
@@ -197,6 +199,7 @@ export class EvaluationContext implements CommandContext, RawRows {
   /** The steps beyond which the evaluation asks {@link Pacing}; `Infinity` once it has permission. */
   #pacedFrom = UNPACED_STEPS_MAX;
   readonly #startedMs: number;
+  readonly #nowSeconds: number;
   /** Whether it has exceeded a base limit, so that the time limit applies. */
   #isTimed = false;
   /** The steps beyond which the limits are checked again. */
@@ -215,6 +218,7 @@ export class EvaluationContext implements CommandContext, RawRows {
     this.isFetched = scope.kind === "transaction";
     this.mayPublish = options.mayPublish;
     this.nowMs = options.nowMs ?? Math.floor(options.timestampUs / 1000);
+    this.#nowSeconds = Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS;
   }
 
   /**
@@ -569,6 +573,21 @@ export class EvaluationContext implements CommandContext, RawRows {
     return found;
   }
 
+  readPages(range: RowRange, isRanked: boolean): readonly RowPage[] | undefined {
+    const pages = this.#source.pages?.(range);
+    if (pages === undefined) return undefined;
+    let rows = 0;
+    for (const page of pages) {
+      for (let row = 0; row < page.length; row++) {
+        if (hasPassed(page.expireTs(row), this.#nowSeconds)) return undefined;
+      }
+      rows += page.length;
+    }
+    this.pace(this.steps + rows * STEPS_PER_ROW);
+    if (isRanked) this.pay(rows);
+    return pages;
+  }
+
   expectRanges(count: number): void {
     this.#expectedRanges = count;
   }
@@ -596,7 +615,7 @@ export class EvaluationContext implements CommandContext, RawRows {
   }
 
   isExpired(stored: Uint8Array): boolean {
-    return isExpired(stored, Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS);
+    return isExpired(stored, this.#nowSeconds);
   }
 }
 

@@ -640,6 +640,11 @@ export function restOf(sortKey: Uint8Array): Uint8Array {
   return sortKey.subarray(MEMBER_HEAD_BYTES);
 }
 
+/** {@link restOf} the sort key of a row. */
+export function nameIn(row: Row): Uint8Array {
+  return row.sortKeyFrom?.(MEMBER_HEAD_BYTES) ?? restOf(row.sortKey);
+}
+
 /** The generation that a sort key names; `undefined` if it is none of a member. */
 export function generationOf(sortKey: Uint8Array): bigint | undefined {
   if (sortKey.length < MEMBER_HEAD_BYTES || sortKey[0] !== MARK) return undefined;

@@ -11,6 +11,7 @@ import {
   type CollectionHead,
   type CollectionType,
   type MemberKind,
+  nameIn,
   restOf,
   timeBytes,
   timeFrom,
@@ -20,10 +21,10 @@ import { BYTES_PER_STEP } from "../values/limits.ts";
 import { intArg } from "../values/numbers.ts";
 import { StructureKey } from "./structure_key.ts";
 import {
+  columnPages,
   computedReply,
   expectRows,
   finish,
-  flatMapPages,
   joinPages,
   type ListKind,
   listReply,
@@ -115,7 +116,7 @@ export class Collection {
   /** A reply with all members. @param columns Each yields one item for a member. */
   reply(kind: ListKind, ...columns: readonly ((row: Row) => Reply)[]): Reply {
     const length = this.#mayHaveExpired ? undefined : columns.length * this.size;
-    const pages = () => flatMapPages(this.pages(), (row) => columns.map((column) => column(row)));
+    const pages = () => columnPages(this.pages(), columns);
     return listReply(this.#context, kind, pages, length);
   }
 
@@ -174,8 +175,8 @@ export function saveSet(
 }
 
 /** The name of a member as a reply. */
-export function memberReply({ sortKey }: Row): Reply {
-  return bytes(restOf(sortKey));
+export function memberReply(row: Row): Reply {
+  return bytes(nameIn(row));
 }
 
 /** HLEN and its like. */

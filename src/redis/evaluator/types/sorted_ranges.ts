@@ -9,7 +9,7 @@ import type { Row } from "../formats/rows.ts";
 import {
   behind,
   type CollectionHead,
-  restOf,
+  nameIn,
   scoreOf,
   sortableScore,
   sortedScore,
@@ -229,11 +229,11 @@ function* rankPages(key: StructureKey, head: CollectionHead, range: SortedRange)
   yield* rowPages(key, head, startingAt({ ...range, count }, position));
 }
 
-export function ofScoreRow({ sortKey }: Row): Scored {
-  const rest = restOf(sortKey);
+export function ofScoreRow(row: Row): Scored {
+  const rest = nameIn(row);
   return { member: rest.subarray(8), score: sortedScore(rest) };
 }
 
-export function ofMemberRow({ sortKey, value }: Row): Scored {
-  return { member: restOf(sortKey), score: scoreOf(value) };
+export function ofMemberRow(row: Row): Scored {
+  return { member: nameIn(row), score: scoreOf(row.value) };
 }

@@ -81,7 +81,8 @@ export function mapReply(entries: Readonly<Record<string, Reply>>): Reply {
 export function isNothing(reply: Reply): boolean {
   const { kind } = reply;
   if (kind === "bytes" || kind === "integer") return false;
-  return kind === "nil" || kind === "nilArray" || ("items" in reply && reply.items.length === 0);
+  return kind === "nil" || kind === "nilArray" ||
+    ("items" in reply && encodedItemsOf(reply) === undefined && reply.items.length === 0);
 }
 
 // Numbers of the wire; never used again for something else.
@@ -102,6 +103,12 @@ const KINDS = [
 ] as const;
 const NUMBERS: ReadonlyMap<Reply["kind"], number> = new Map(KINDS.map((kind, i) => [kind, i]));
 
+const [INTEGER, BYTES, DOUBLE, ARRAY] = (["integer", "bytes", "double", "array"] as const)
+  .map((kind) => KINDS.indexOf(kind)) as [number, number, number, number];
+
+/** The items of a list of this length are decoded only if they are asked for. */
+const ENCODED_ITEMS_MIN = 16;
+
 /** Arrays within arrays: scripts have eight, in the answers of a request, some of them with messages. */
 const DEPTH_MAX = 10;
 
@@ -111,6 +118,7 @@ const INT64_END = 2 ** 63;
 export function doubleText(value: number): string {
   if (Number.isNaN(value)) return "nan";
   if (!Number.isFinite(value)) return value > 0 ? "inf" : "-inf";
+  if (Number.isSafeInteger(value)) return String(value);
   if (Number.isInteger(value) && Math.abs(value) < INT64_END) return String(BigInt(value));
   const [mantissa, power] = value.toExponential().split("e") as [string, string];
   const digits = mantissa.replace(/[-.]/g, "");
@@ -140,7 +148,7 @@ function textBytes(text: string): Uint8Array {
 
 /** @returns `undefined` if the bytes are not one whole reply. Byte strings in it are views. */
 export function decodeReply(encoded: Uint8Array): Reply | undefined {
-  const reader = new Reader(encoded);
+  const reader = new ReplyReader(encoded);
   try {
     const reply = reader.next(0);
     return reader.at === encoded.length ? reply : undefined;
@@ -181,6 +189,10 @@ function sizeOf(reply: Reply): number {
 
 /** @returns Where it ends. */
 function put(bytes: Uint8Array, at: number, reply: Reply): number {
+  if (reply.kind === "bytes") {
+    bytes[at] = BYTES;
+    return putBytes(bytes, at + 1, reply.value);
+  }
   bytes[at++] = NUMBERS.get(reply.kind)!;
   switch (reply.kind) {
     case "nil":
@@ -195,8 +207,6 @@ function put(bytes: Uint8Array, at: number, reply: Reply): number {
     case "simple":
     case "error":
       return putBytes(bytes, at, textBytes(reply.text));
-    case "bytes":
-      return putBytes(bytes, at, reply.value);
     default:
       at = putVarint(bytes, at, reply.items.length);
       for (const item of reply.items) at = put(bytes, at, item);
@@ -217,10 +227,63 @@ function putBytes(bytes: Uint8Array, at: number, value: Uint8Array): number {
 
 const MALFORMED = new Error("The bytes are not a reply");
 
-class Reader {
+type ListReply = Extract<Reply, { readonly items: unknown }>;
+
+/** The items of a list in their compact form, which has been validated. */
+export interface EncodedItems {
+  readonly bytes: Uint8Array;
+  readonly count: number;
+}
+
+/** The items of a decoded list that nobody has looked at yet. A gateway writes them to its client without creating objects. */
+export function encodedItemsOf(reply: ListReply): EncodedItems | undefined {
+  return (reply as { readonly encoded?: EncodedItems }).encoded;
+}
+
+function lazyList(kind: ListReply["kind"], encoded: EncodedItems): Reply {
+  let items: Reply[] | undefined;
+  const list = {
+    kind,
+    get items(): Reply[] {
+      (list as { encoded?: undefined }).encoded = undefined;
+      return items ??= new ReplyReader(encoded.bytes).list(encoded.count, 1);
+    },
+  };
+  return Object.defineProperty(list, "encoded", { value: encoded, writable: true });
+}
+
+/** Reads replies in their compact form, one after another. */
+export class ReplyReader {
   at = 0;
 
   constructor(readonly bytes: Uint8Array) {}
+
+  /** If a byte string is next, moves to its first byte and returns its length. Otherwise returns -1. */
+  enterBytes(): number {
+    if (this.bytes[this.at] !== BYTES) return -1;
+    this.at++;
+    return this.#varint();
+  }
+
+  list(count: number, depth: number): Reply[] {
+    const items: Reply[] = [];
+    for (let i = 0; i < count; i++) items.push(this.next(depth + 1));
+    return items;
+  }
+
+  /** Validates replies without decoding them. */
+  #pass(count: number, depth: number): void {
+    for (let i = 0; i < count; i++) {
+      const kind = this.bytes[this.#skip(1)]!;
+      if (kind === INTEGER || kind === DOUBLE) this.#skip(8);
+      else if (kind >= ARRAY) {
+        if (kind >= KINDS.length || depth + 1 === DEPTH_MAX) throw MALFORMED;
+        this.#pass(this.#varint(), depth + 1);
+      } else if (kind === BYTES || KINDS[kind] === "simple" || KINDS[kind] === "error") {
+        this.#skip(this.#varint());
+      }
+    }
+  }
 
   /** The next 8 bytes. */
   #number(): DataView {
@@ -268,9 +331,10 @@ class Reader {
     const count = this.#varint();
     // Every item has a byte at least, so that a false count costs nothing.
     if (depth === DEPTH_MAX || count > this.bytes.length - this.at) throw MALFORMED;
-    const items: Reply[] = [];
-    for (let i = 0; i < count; i++) items.push(this.next(depth + 1));
-    return { kind, items };
+    if (depth !== 1 || count < ENCODED_ITEMS_MIN) return { kind, items: this.list(count, depth) };
+    const start = this.at;
+    this.#pass(count, depth);
+    return lazyList(kind, { bytes: this.bytes.subarray(start, this.at), count });
   }
 
   #value(): Uint8Array {
@@ -294,6 +358,8 @@ class Reader {
 export function replyBytesOf(reply: Reply): number {
   if (reply.kind === "bytes") return reply.value.length + 8;
   if (!("items" in reply)) return 8;
+  const encoded = encodedItemsOf(reply);
+  if (encoded !== undefined) return 8 + encoded.bytes.length + 6 * encoded.count;
   let bytes = 8;
   for (const item of reply.items) bytes += replyBytesOf(item);
   return bytes;

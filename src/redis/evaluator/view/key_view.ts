@@ -3,11 +3,13 @@
 import { slab } from "../../../base/byte_slab.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import { encodeKey } from "../../../schema/key_format.ts";
-import { userDataOf, VALUE_HEADER_BYTES } from "../../../schema/value_format.ts";
+import { VALUE_HEADER_BYTES } from "../../../schema/value_format.ts";
 import { BYTES_PER_STEP, checkRows, type Limits } from "../values/limits.ts";
 import type { KeyView } from "./context.ts";
 import type { RankedRows, Row, StoredRow } from "../formats/rows.ts";
 import { edgeAfter, type Entry, restOfRange, type RowRange } from "../../../schema/row_span.ts";
+import type { RowPage } from "../../../schema/row_page.ts";
+import { PageRow, SpanRow } from "./found_rows.ts";
 import type { ReadView } from "../../../schema/read_view.ts";
 
 /** Counting the rows of a cached range only copies references. */
@@ -28,6 +30,8 @@ export interface RawRows {
    * @returns Its first rows, and the rest of the range if that is not loaded.
    */
   readRange(range: RowRange, sortKey: Uint8Array, isRanked: boolean): ReturnType<ReadView["range"]>;
+  /** All rows of a range without any merging, if the source has them in that form. */
+  readPages?(range: RowRange, isRanked: boolean): readonly RowPage[] | undefined;
   /** Requests a range. If it returns, the command continues without the rows, to find out what else it needs. */
   missRange(range: RowRange): void;
   pay(steps: number): void;
@@ -69,30 +73,60 @@ export class HashKeyView implements KeyView {
   }
 
   range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
-    return this.#rowsOf(this.#read(low, high, reverse, most, having, false));
+    const range = this.#rangeOf(low, high, reverse, most);
+    const pages = having ? undefined : this.#context.readPages?.(range, false);
+    if (pages !== undefined) return this.#pageRows(pages, 0, Infinity);
+    return this.#rowsOf(this.#read(range, low, having, false));
   }
 
   ranked(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RankedRows {
-    const found = this.#read(low, high, reverse, most, undefined, true);
+    const range = this.#rangeOf(low, high, reverse, most);
+    const pages = this.#context.readPages?.(range, true);
+    if (pages !== undefined) {
+      const length = pages.reduce((sum, page) => sum + page.length, 0);
+      const place = (at: number): number => at < 0 ? length + at : at;
+      return {
+        length,
+        slice: (start, end = length) => this.#pageRows(pages, place(start), place(end)),
+      };
+    }
+    const found = this.#read(range, low, undefined, true);
     this.#context.pay(found.length / CACHED_ROWS_PER_STEP);
     return { length: found.length, slice: (start, end) => this.#rowsOf(found.slice(start, end)) };
   }
 
+  #rangeOf(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RowRange {
+    const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
+    // One more row shows that the command exceeds the limit.
+    return { from, to, reverse, count: Math.min(most, this.#context.limits.rows + 1) };
+  }
+
+  #pageRows(pages: readonly RowPage[], start: number, end: number): readonly Row[] {
+    const rows: Row[] = [];
+    let [bytes, before] = [0, 0];
+    for (const page of pages) {
+      const last = Math.min(page.length, end - before);
+      for (let row = Math.max(0, start - before); row < last; row++) {
+        bytes += page.valueLength(row) - VALUE_HEADER_BYTES;
+        rows.push(new PageRow(page, row, this.#headKey.length));
+      }
+      before += page.length;
+    }
+    this.#context.pay(bytes / BYTES_PER_STEP);
+    return rows;
+  }
+
   #read(
+    range: RowRange,
     low: Uint8Array,
-    high: Uint8Array,
-    reverse: boolean,
-    most: number,
     having: Uint8Array | undefined,
     isRanked: boolean,
   ): readonly Entry[] {
-    const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
+    const { reverse, count } = range;
     const { limits } = this.#context;
-    // One more row shows that the command exceeds the limit.
-    const count = Math.min(most, limits.rows + 1);
     let found: readonly Entry[] = [];
     // Only a search for a value takes several pages, each twice as long as the one before.
-    for (let page: RowRange = { from, to, reverse, count };;) {
+    for (let page = range;;) {
       const { rows, missing } = this.#context.readRange(page, low, isRanked);
       found = having ? found.concat(this.#matches(rows, having, count - found.length)) : rows;
       if (found.length >= count) break;
@@ -124,43 +158,10 @@ export class HashKeyView implements KeyView {
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
       bytes += stored.length - VALUE_HEADER_BYTES;
-      return new FoundRow(key, stored, this.#headKey.length);
+      return new SpanRow(key, stored, this.#headKey.length);
     });
     this.#context.pay(bytes / BYTES_PER_STEP);
     return rows;
-  }
-}
-
-/**
- * A row of a range. Its parts are allocated on demand, because most commands use only one. They are not kept, because the garbage
- * collector would copy them.
- */
-class FoundRow implements Row {
-  readonly #key: Uint8Array;
-  readonly #stored: Uint8Array;
-  readonly #sortKeyAt: number;
-
-  constructor(key: Uint8Array, stored: Uint8Array, sortKeyAt: number) {
-    this.#key = key;
-    this.#stored = stored;
-    this.#sortKeyAt = sortKeyAt;
-  }
-
-  get sortKey(): Uint8Array {
-    return this.#key.subarray(this.#sortKeyAt);
-  }
-
-  sortKeyFrom(offset: number): Uint8Array {
-    return this.#key.subarray(this.#sortKeyAt + offset);
-  }
-
-  get sortKeyBytes(): number {
-    return this.#key.length - this.#sortKeyAt;
-  }
-
-  get value(): Uint8Array {
-    const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
-    return isEmpty ? EMPTY : userDataOf(this.#stored);
   }
 }
 

@@ -3,6 +3,7 @@
 
 import type { WrittenKey } from "./context.ts";
 import type { ReadView } from "../../../schema/read_view.ts";
+import type { RowPage } from "../../../schema/row_page.ts";
 import type { RowRange } from "../../../schema/row_span.ts";
 
 /** Where a context reads and writes. Keys are raw keys, and values that are read have their header. */
@@ -13,6 +14,8 @@ export interface RowSource {
   get(key: Uint8Array): Uint8Array | undefined;
   /** The rows of this evaluation. Its writes go to the first batch. */
   readonly view: ReadView;
+  /** Reads a whole range straight from the engine, if that is possible at once. Only a source without writes has it. */
+  pages?(range: RowRange): readonly RowPage[] | undefined;
   /** Records a range that the base of the view lacks. */
   want(range: RowRange): void;
   /** @param expireTs Seconds since 2016; 0 = never */

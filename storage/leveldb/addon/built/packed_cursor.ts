@@ -1,10 +1,11 @@
-// Reads a range of a native snapshot. Each page crosses the boundary in one or two buffers, of which its rows are views.
+// Reads a range of a native snapshot. Each page crosses the boundary in one or two buffers.
 
 import { assert } from "../../../../src/base/assert.ts";
 import { slab } from "../../../../src/base/byte_slab.ts";
 import { compareBytes, successor } from "../../../../src/base/bytes.ts";
 import { getU32LE } from "../../../../src/base/integers.ts";
-import { BUDGET_ROW_BYTES, type Entry, type RangeOptions } from "../../../engine/engine.ts";
+import { EMPTY_PAGE, RowPage } from "../../../../src/schema/row_page.ts";
+import { BUDGET_ROW_BYTES, type RangeOptions } from "../../../engine/engine.ts";
 import { boundsOf } from "../../../engine/iterators.ts";
 import { type Cursor, PAGE_BYTES } from "../../backend.ts";
 import { native, type PageRequest } from "./binding.ts";
@@ -37,30 +38,34 @@ export class PackedCursor implements Cursor {
     return this.#state === "ended";
   }
 
-  async page(rowsMax: number): Promise<Entry[]> {
-    if (this.hasEnded) return [];
+  async page(rowsMax: number): Promise<RowPage> {
+    if (this.hasEnded) return EMPTY_PAGE;
     const reading = native.readPage(...this.#request(rowsMax), this.#state === "starting");
     this.#state = "continuing";
     const [keys, values] = await this.#await(reading);
-    return this.#unpack(new Uint8Array(keys), keys.byteLength, values, 0);
+    return this.#unpack(new Uint8Array(keys), keys.byteLength, new Uint8Array(values), 0);
   }
 
-  async shortPage(rowsMax: number, budgetBytes: number): Promise<Entry[] | undefined> {
+  shortPage(rowsMax: number, budgetBytes: number): RowPage | Promise<RowPage | undefined> {
     assert(this.#state === "starting", "A short page follows a long one, or the end");
     const result = native.readShortPage(...this.#request(rowsMax), budgetBytes, BUDGET_ROW_BYTES);
     if (result === undefined) {
       this.#state = "ended";
-      return [];
+      return EMPTY_PAGE;
     }
-    const page = result instanceof Promise ? (await this.#await(result))[0] : result;
-    if (page === undefined) return undefined;
-    const bytes = new Uint8Array(page);
+    if (!(result instanceof Promise)) return this.#unpackShort(result);
+    return this.#await(result).then(([buffer]) => buffer && this.#unpackShort(buffer));
+  }
+
+  #unpackShort(buffer: ArrayBuffer): RowPage {
+    const bytes = new Uint8Array(buffer);
     const keysEnd = getU32LE(bytes, bytes.length - 4);
-    const rows = this.#unpack(bytes, keysEnd, page, keysEnd);
+    const page = this.#unpack(bytes, keysEnd, bytes, keysEnd);
     if (!this.hasEnded) {
-      this.#start = this.#isReverse ? rows.at(-1)![0] : successor(rows.at(-1)![0]);
+      const last = page.key(page.length - 1);
+      this.#start = this.#isReverse ? last : successor(last);
     }
-    return rows;
+    return page;
   }
 
   #request(rowsMax: number): PageRequest {
@@ -84,18 +89,14 @@ export class PackedCursor implements Cursor {
     }
   }
 
-  #unpack(bytes: Uint8Array, keysEnd: number, values: ArrayBuffer, valueAt: number): Entry[] {
-    const keys = bytes.buffer;
-    if (bytes[0] === 1) this.#state = "ended";
-    const rows: Entry[] = [];
+  #unpack(keys: Uint8Array, keysEnd: number, values: Uint8Array, valueAt: number): RowPage {
+    if (keys[0] === 1) this.#state = "ended";
+    const offsets: number[] = [];
     for (let at = 1; at < keysEnd;) {
-      const key = new Uint8Array(keys, at + 8, getU32LE(bytes, at));
-      const value = new Uint8Array(values, valueAt, getU32LE(bytes, at + 4));
-      rows.push([key, value]);
-      at += 8 + key.length;
-      valueAt += value.length;
+      const valueLength = getU32LE(keys, at + 4);
+      offsets.push(at + 8, at += 8 + getU32LE(keys, at), valueAt, valueAt += valueLength);
     }
-    return rows;
+    return new RowPage(keys, values, offsets);
   }
 
   /** A key outside of the range ends the cursor. */

@@ -1,14 +1,14 @@
 // The adapter of the published addon. That addon verifies no block, always writes LevelDB's log, and reports neither flushes
 // nor the sizes of memtables, so this directory infers them. docs/internals/storage.md, "Workarounds for the published addon".
 
+import { RowPage } from "../../../../src/schema/row_page.ts";
 import { Semaphore } from "../../../../src/base/async.ts";
-import { EMPTY, plainBytes } from "../../../../src/base/bytes.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
 import { threadScheduler } from "../../../../src/runtime/scheduler.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import {
   type CompactionControl,
   EngineError,
-  type Entry,
   META_KEY_PREFIX,
   type RangeOptions,
 } from "../../../engine/engine.ts";
@@ -160,7 +160,7 @@ class PublishedBackend implements Backend {
     );
     let heldBytes = 0;
     return {
-      page: async (rowsMax): Promise<Entry[]> => {
+      page: async (rowsMax): Promise<RowPage> => {
         const rows = await iterator.nextv(rowsMax).catch((cause) => {
           const error = this.#recorded("Cannot read a range", cause);
           // The addon steps over corrupt and unreadable blocks, and reports that only at the end of the range.
@@ -168,11 +168,9 @@ class PublishedBackend implements Backend {
           throw hasSkipped ? new EngineError("skipped", error.message) : error;
         });
         if (rows.length > 0) heldBytes = rowsMax * PAGE_ROW_BYTES;
-        return rows.map(([key, value = EMPTY]) => {
-          heldBytes += key.length + value.length;
-          // The addon's Buffers would slow down every function that loops over bytes.
-          return [plainBytes(key), value];
-        });
+        const page = RowPage.of(rows.map(([key, value = EMPTY]) => [key, value]));
+        heldBytes += page.keys.length;
+        return page;
       },
       seek: (key) => iterator.seek(key),
       close: () => iterator.close().then(() => garbage.abandon(heldBytes)),

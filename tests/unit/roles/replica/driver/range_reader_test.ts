@@ -32,7 +32,7 @@ for (const readsAhead of [false, true]) {
     const reader = new RangeReader(rows(3 * BLOCK_ROWS - 1), { readsAhead, endOfTurn });
     let taken = 0;
     const reading = (async () => {
-      while (await reader.fill()) while (reader.take() !== undefined) taken++;
+      while (await reader.fill()) while (reader.take() >= 0) taken++;
     })();
     const seen: number[] = [];
     for (let turn = 0; turn < 3; turn++) {
@@ -49,7 +49,7 @@ for (const readsAhead of [false, true]) {
 Deno.test("RangeReader does not wait for a turn where it is not told of one", async () => {
   const reader = new RangeReader(rows(2 * BLOCK_ROWS));
   let taken = 0;
-  while (await reader.fill()) while (reader.take() !== undefined) taken++;
+  while (await reader.fill()) while (reader.take() >= 0) taken++;
   assert.equal(taken, 2 * BLOCK_ROWS);
 });
 
@@ -60,6 +60,6 @@ Deno.test("RangeReader fetches large blocks only while all rows have expired", a
     return Promise.resolve(Array.from({ length: count }, () => [new Uint8Array(1), stored]));
   };
   const reader = new RangeReader({ next }, { nowSeconds: 50 });
-  while (sizes.length < 5 && await reader.fill(2)) while (reader.take() !== undefined);
+  while (sizes.length < 5 && await reader.fill(2)) while (reader.take() >= 0);
   assert.deepEqual(sizes, [2, 32, 512, 4096, 2]);
 });
