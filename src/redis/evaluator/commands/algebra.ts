@@ -88,6 +88,7 @@ class Source {
   scoreOf(member: Uint8Array): number | undefined {
     const head = this.#head;
     if (head === undefined) return undefined;
+    this.#context.pay(STEPS_PER_MEMBER);
     if (this.#members !== undefined) {
       for (; this.#passed < this.#members.length; this.#passed++) {
         const next = this.#members[this.#passed]!;
@@ -96,7 +97,6 @@ class Source {
       }
       return undefined;
     }
-    this.#context.pay(STEPS_PER_MEMBER);
     if (head.type === "zset") return scoreOfMember({ key: this.#key, head }, member);
     return this.#key.getMember(head.generation, "member", member) === undefined ? undefined : 1;
   }

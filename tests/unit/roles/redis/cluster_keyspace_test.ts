@@ -104,7 +104,7 @@ Deno.test("scan: keys that were read ahead are given for a second, however slowl
     expireTs: 0,
   }));
   const scanKnownPartitions = ({ after }: { after?: { hashKey: Uint8Array } }) => ({
-    async *batches() {
+    async *readBatches() {
       reads++;
       const behind = rows.filter(({ hashKey }) => hashKey[0]! > (after?.hashKey[0] ?? 0));
       if (behind.length > 0) yield await Promise.resolve(behind);
@@ -138,7 +138,7 @@ Deno.test("size: keys are counted again after the system clock steps back, and d
     name: "t",
     now: () => 5000,
     loadRoutes: () => Promise.resolve({ routes: [{}] }),
-    scanKnownPartitions: () => ({ batches: () => (reads++, []) }),
+    scanKnownPartitions: () => ({ readBatches: () => (reads++, []) }),
   } as unknown as Table;
   const keys = new ClusterKeyspace({} as Cluster, table);
   assertEquals((await keys.size(10_000))?.at, 5000);
@@ -156,7 +156,7 @@ Deno.test("A flush that fails has an unknown outcome if another partition has de
       loadRoutes: () => ({ routes: [{}, {}] }),
       del: (hashKey, sortKey) => sortKey === "" && deleted.push(hashKey),
       scanKnownPartitions: ({ partitions: [index] }) => ({
-        async *batches() {
+        async *readBatches() {
           if (index === 0) throw new StoreError(Err.BUSY);
           await turn();
           for (const name of names) yield [{ hashKey: utf8(name), sortKey: utf8("") }];
@@ -179,7 +179,7 @@ function tableWith(names, scan = turn) {
     now: () => 0,
     del: (_, sortKey) => sortKey === "" && names.pop(),
     scanKnownPartitions: () => ({
-      async *batches() {
+      async *readBatches() {
         const rows = names.map((name) => ({ hashKey: utf8(name), sortKey: utf8("") }));
         await scan();
         yield rows;
