@@ -29,7 +29,12 @@ const SOAK_FILES = [
 ];
 
 /** By file, the tests and steps that must fail, each with its reason. */
-const EXPECTED_DIFFERENCES: Record<string, Record<string, string>> = {};
+const EXPECTED_DIFFERENCES: Record<string, Record<string, string>> = {
+  "tests/cluster/changes_test.ts": {
+    "An EventSource that reconnects in its initial scan gets an exact copy, or is told to start over":
+      "It expects POSITION_LOST without resumable=true, but every position is resumable.",
+  },
+};
 
 /** The helpers that start servers. All other processes, such as shells, stay those of the release. */
 const LAUNCHERS = ["harness.ts", "redis_front.ts", "proxy.ts"];

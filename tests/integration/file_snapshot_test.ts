@@ -176,12 +176,8 @@ Deno.test("A corrupt block is never installed, and the primary learns of it", as
   assert.deepEqual([pair.events, pair.engines.length], [["damaged"], 1]);
 });
 
-Deno.test("Rows are copied from an earlier build, an old row format, a corrupt replica or a full disk", async () => {
-  const refuse = (): never => {
-    throw new StoreError(Err.HANDLER_NOT_FOUND);
-  };
+Deno.test("Rows are copied from an old row format, a corrupt replica or a full disk", async () => {
   const causes: ((pair: Pair) => void)[] = [
-    (pair) => pair.before = refuse,
     ({ driver }) => driver.store.engine = { isUnsealed: true },
     ({ driver }) => driver.core.damage = "a block",
     ({ driver }) => driver.store.isScarce = true,

@@ -204,11 +204,11 @@ function answer(after: number, to: number) {
   return { after, timestampUs: 1000 * after, isFirst: false, mutations };
 }
 
-Deno.test("Members of an earlier version are asked once, and then the log is gone as ever", async () => {
+Deno.test("Members that lack the older log are asked once, and then it is gone", async () => {
   const asked: string[] = [];
   const { core, after, kind } = await lonely((node) => {
     asked.push(node);
-    return Promise.reject(new StoreError(Err.HANDLER_NOT_FOUND));
+    return Promise.resolve(answer(90, 90));
   });
   assert.equal(await kind(), "coming", "no member has been asked");
   await after(200);

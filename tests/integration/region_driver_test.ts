@@ -395,6 +395,7 @@ Deno.test("A follower that was not reached when another one was added hears of i
 /** North joins; east takes the writes by force as if it had not heard of that. */
 async function forceWithoutNorth([west, east, north]: readonly [Region, Region, Region]) {
   await begin(west, east);
+  await waitFor("east follows", () => east.roles.size === 6);
   await west.ask(Clusters, {
     add: { name: "north", id: 3, metas: [north.meta.address], self: false },
   });

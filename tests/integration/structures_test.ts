@@ -464,7 +464,7 @@ Deno.test("structures: the memory pressure is checked while one evaluation rewri
 
 Deno.test("structures: who may not read any more hears nothing of a key that was waited for", async () => {
   const types = { "redis.types": "all" };
-  const shard = await start(types);
+  const shard = await start({ ...types, "replica_access_controller.read_users": "ada" });
   const ada = { name: "ada", rank: Rank.USER };
   const { keys } = asked("llen one");
   const waiting = shard.call(StructureWait, { ...WAIT, keys }, Infinity, ada);

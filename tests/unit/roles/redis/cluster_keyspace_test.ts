@@ -116,6 +116,7 @@ Deno.test("scan: keys that were read ahead are given for a second, however slowl
     routes,
     loadRoutes: async () => routes,
     scanKnownPartitions,
+    now: () => Date.now(),
   } as unknown as Table;
   const keys = new ClusterKeyspace({} as Cluster, table);
   const realNow = performance.now.bind(performance);
