@@ -16,6 +16,7 @@ import {
   RowSpan,
   SpanIndex,
 } from "../../src/schema/row_span.ts";
+import { EMPTY_PAGE, entriesOf, type RowPage } from "../../src/schema/row_page.ts";
 import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
 import { type ChangeCursor, WriteBatch } from "../../src/schema/write_batch.ts";
 import type { Engine, LoadedRows, RangeBudget, RowMemory } from "./engine.ts";
@@ -41,6 +42,9 @@ const LONG_LOAD_ROWS = 10_000;
 const longLoads = new Semaphore(1);
 /** A larger span is not moved to the ring when it is evicted. */
 const PACKED_BYTES_MAX = 16 * 1024;
+/** A range that was read straight from the database is added to the ring up to this size. */
+const SMALL_ROWS_MAX = 32;
+const SMALL_BYTES_MAX = 4096;
 /** The length prefix of each byte string in a packed span. */
 const LENGTH_BYTES = 4;
 
@@ -116,9 +120,31 @@ export class RowCache implements RowMemory {
     return { rows, edge: undefined };
   }
 
-  /** Whether a range starts in a span that is in use. */
+  /** Whether a range starts in a span, which may be packed. */
   hasSpanAt(range: RowRange): boolean {
-    return this.#spans.near(range.from).some((span) => !span.missed && span.hasStartOf(range));
+    return this.#spans.near(range.from).some((span) => !span.missed && span.hasStartOf(range)) ||
+      this.#packedAt(range, false) !== undefined;
+  }
+
+  /** Keeps all rows that a range has now, if they are so few that the seek costs more than they do. */
+  keepIfSmall(range: RowRange, pages: readonly RowPage[]): void {
+    const [page = EMPTY_PAGE, second] = pages;
+    if (second !== undefined || page.length > SMALL_ROWS_MAX || page.dataBytes > SMALL_BYTES_MAX) {
+      return;
+    }
+    this.#pack(RowSpan.of(range, { rows: entriesOf(page), edge: undefined }));
+  }
+
+  #pack(span: RowSpan): void {
+    this.#packed ??= new RecentRows();
+    this.#packed.keep(hashKeyPart(span.from), hashOfGroup(span.from), packRows(span));
+  }
+
+  #packedAt(range: RowRange, hasRows: boolean): RowSpan | undefined {
+    const [key, hash] = [hashKeyPart(range.from), hashOfGroup(range.from)];
+    const packed = hasRows ? this.#packed?.find(key, hash) : this.#packed?.peek(key, hash);
+    const span = packed ? unpackRows(packed, hasRows) : undefined;
+    return span?.hasStartOf(range) ? span : undefined;
   }
 
   #spanAt(range: RowRange): RowSpan | undefined {
@@ -128,9 +154,7 @@ export class RowCache implements RowMemory {
       spans.add(span);
       return span;
     }
-    const packed = this.#packed?.find(hashKeyPart(range.from), hashOfGroup(range.from));
-    const span = packed ? unpackRows(packed) : undefined;
-    return span?.hasStartOf(range) ? span : undefined;
+    return this.#packedAt(range, true);
   }
 
   async load(
@@ -271,9 +295,7 @@ export class RowCache implements RowMemory {
   /** A span that was never read is packed too, because a queued job is first read when it is the oldest. */
   readonly #evict = (span: CachedSpan): void => {
     this.#drop(span);
-    if (span.bytes > PACKED_BYTES_MAX) return;
-    this.#packed ??= new RecentRows();
-    this.#packed.keep(hashKeyPart(span.from), hashOfGroup(span.from), packRows(span));
+    if (span.bytes <= PACKED_BYTES_MAX) this.#pack(span);
   };
 
   #drop(span: CachedSpan): void {
@@ -352,7 +374,7 @@ function packRows({ from, to, rows }: RowSpan): Uint8Array {
 }
 
 /** Views of what {@link packRows} was given. */
-function unpackRows(packed: Uint8Array): RowSpan {
+function unpackRows(packed: Uint8Array, hasRows: boolean): RowSpan {
   let at = 0;
   const next = (): Uint8Array => {
     const start = at + LENGTH_BYTES;
@@ -362,7 +384,7 @@ function unpackRows(packed: Uint8Array): RowSpan {
   };
   const [from, to] = [next(), next()];
   const rows: Entry[] = [];
-  while (at < packed.length) rows.push([next(), next()]);
+  while (hasRows && at < packed.length) rows.push([next(), next()]);
   return new RowSpan(from, to, rows);
 }
 

@@ -241,7 +241,9 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (this.#closing !== undefined) throw closedError();
     const isBuffered = this.#view.cursor(range.from, range.to).key !== undefined;
     if (isBuffered || this.kept.hasSpanAt(range)) return undefined;
-    return this.#engine.cachedPages?.(range, budgetBytes);
+    const pages = this.#engine.cachedPages?.(range, budgetBytes);
+    if (pages !== undefined) this.kept.keepIfSmall(range, pages);
+    return pages;
   }
 
   snapshot(): EngineSnapshot {

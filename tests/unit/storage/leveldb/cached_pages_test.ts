@@ -59,13 +59,20 @@ Deno.test("Cached pages have the rows of an iterator", needs(builtAddon), async 
       const iterator = engine.range({ gte: range.from, lt: range.to, reverse: range.reverse });
       const expected = await iterator.next(range.count);
       await iterator.close();
+      engine.kept.forget();
       const pages = await waitFor("a cached range", () => engine.cachedPages(range, BUDGET));
       assert.deepEqual(rowsIn(pages), expected);
     }
+    engine.kept.forget();
     assert.equal(engine.cachedPages(ALL, 100_000), undefined, "beyond the budget");
     engine.apply(WriteBatch.from([{ key: keyOf(500), value: undefined }]));
     assert.equal(engine.cachedPages(ALL, BUDGET), undefined, "a change is still buffered");
-    assert.equal(rowsIn(engine.cachedPages({ ...ALL, to: keyOf(5) }, BUDGET)).length, 5);
+    const few = { ...ALL, count: 5 };
+    const rows = rowsIn(engine.cachedPages({ ...few, to: keyOf(9) }, BUDGET));
+    assert.deepEqual([rows.length, engine.kept.find(few)], [5, { rows, edge: undefined }]);
+    assert.notEqual(engine.kept.find({ ...few, count: 6 }).edge, undefined, "only what was read");
+    engine.apply(WriteBatch.from([put(2)]));
+    assert.deepEqual(engine.kept.find(few).rows, [], "a write drops the copy");
   } finally {
     await engine.close();
     Deno.removeSync(dir, { recursive: true });
