@@ -1,5 +1,6 @@
 // Redis commands on random keys, sent by `redis-benchmark` over its 50 connections.
 
+import { Buffer } from "node:buffer";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Case, Round, Setting, Store } from "./stores.ts";
 
@@ -19,11 +20,9 @@ const nameOf = (i: number): string => `name${String(i).padStart(5, "0")}`;
 
 /** Text that compresses to no less than half. */
 export function noise(random: Prng, length: number): string {
-  return times(
-    Math.ceil(length / 6),
-    () => (2 ** 31 + random.below(2 ** 31)).toString(36).slice(-6),
-  )
-    .join("").slice(0, length);
+  const words = new Uint32Array(Math.ceil(length / 8));
+  for (let i = 0; i < words.length; i++) words[i] = random.below(2 ** 32);
+  return Buffer.from(words.buffer).toString("hex").slice(0, length);
 }
 
 function strings(keys: number, bytes: number): DataSet {

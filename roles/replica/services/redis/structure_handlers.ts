@@ -15,7 +15,7 @@ import type { StructureOp } from "../../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
 import { DATA_RIGHTS, OR_GUEST } from "../../../../src/schema/access.ts";
-import { isHeadKey, isUserKey } from "../../../../src/schema/key_format.ts";
+import { hashOfGroup, isHeadKey, isUserKey } from "../../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import {
   PLAIN_READ,
@@ -125,6 +125,8 @@ const COLD_COMMANDS_MAX = 16;
 /** The range budget within which one evaluation reads straight from the engine, which takes about a millisecond, and the cost of a seek. */
 const DIRECT_BYTES_MAX = 1024 * 1024;
 const DIRECT_READ_COST = 8 * 1024;
+/** Further ranges of the same key, as in GEOSEARCH, use spans, which serve many ranges without a seek for each. */
+const DIRECT_RANGES_MAX = 2;
 
 /** Requests that wait for a key, per shard, and for how long at most before they are told to ask again, ms. */
 const WAITING_MAX = 10_000;
@@ -520,6 +522,9 @@ class ReadSource implements RowSource {
   /** The lowest age of the keys that the current command has read. */
   #ageMs = 0;
   #directBytes = DIRECT_BYTES_MAX;
+  /** The hash key of the last range, and how many ranges in a row it has had. */
+  #directGroup: number | undefined;
+  #directRanges = 0;
   /** The same for each command that has been evaluated, if ages were requested. */
   agesUs: number[] | undefined;
 
@@ -575,6 +580,10 @@ class ReadSource implements RowSource {
     if (this.#directBytes <= 0 || range.count <= 0 || compareBytes(range.from, range.to) >= 0) {
       return undefined;
     }
+    const group = hashOfGroup(range.from);
+    this.#directRanges = group === this.#directGroup ? this.#directRanges + 1 : 1;
+    this.#directGroup = group;
+    if (this.#directRanges > DIRECT_RANGES_MAX) return undefined;
     const pages = this.#engine.cachedPages?.(range, this.#directBytes);
     for (const { keys, length } of pages ?? []) {
       this.#directBytes -= keys.length + BUDGET_ROW_BYTES * length;
