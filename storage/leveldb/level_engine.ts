@@ -250,7 +250,6 @@ export class LevelEngine implements ClosableDatabase {
   }
 
   cachedPages({ from, to, reverse, count }: RowRange, budgetBytes: number): RowPage[] | undefined {
-    if (this.#cold.areLikely) return undefined;
     return this.#iterator({ gte: from, lt: to, reverse }).readCached(count, budgetBytes);
   }
 
