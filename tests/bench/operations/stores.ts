@@ -37,10 +37,16 @@ export interface Case {
   prepare(store: Store, setting: Setting): Promise<Round | undefined>;
 }
 
-async function startBuild(root: string, stack: AsyncDisposableStack): Promise<Store> {
+async function startBuild(
+  root: string,
+  memoryMib: number,
+  stack: AsyncDisposableStack,
+): Promise<Store> {
+  // The server enters its cgroup after the start, so it has to be told the limit.
+  const limit = memoryMib === 0 ? [] : [`memory-limit = "${memoryMib}MiB"`];
   const [redisPort] = await freePorts(1);
   const flags = ["--replicas", "1", "--redis", `127.0.0.1:${redisPort}`];
-  const onebox = stack.use(await Onebox.start(flags, ["thrift = true"], root));
+  const onebox = stack.use(await Onebox.start(flags, ["thrift = true", ...limit], root));
   const pids = [...onebox.pidsOf("replica"), ...onebox.pidsOf("redis")];
   return { redisPort, pids, pegasus: { root, meta: onebox.meta }, loaded: new Set() };
 }
@@ -61,7 +67,10 @@ export async function startStores(
   }
   const limits = new MemoryLimits(memoryMib * 2 ** 20);
   stack.defer(() => limits.close());
-  const stores = [await startBuild(ROOT, stack), await startBuild(earlier, stack)];
+  const stores = [
+    await startBuild(ROOT, memoryMib, stack),
+    await startBuild(earlier, memoryMib, stack),
+  ];
   const peer = await startKvrocks("single", signal, memoryMib, ["rocksdb.write_options.sync yes"]);
   stack.defer(() => peer.stop());
   const redisPort = Number(peer.addresses[0].split(":")[1]);
