@@ -1,6 +1,6 @@
 // `pegasus replica`: from settings to a running replica server (replica/main_replica.ts).
 
-import { acceptsPublishedAddon, addonRemedy } from "../../storage/leveldb/addon/built_addon.ts";
+import { addonRemedy, hasAddonChoice } from "../../storage/leveldb/addon/built_addon.ts";
 import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { replicaHandlers } from "./replica_paths.ts";
@@ -26,9 +26,10 @@ export function runReplica(brief: string, args: readonly string[]): Promise<numb
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, live, log, lifecycle, http, metrics: registry, security, audit } = process;
   const { book, certificates, dialMap } = process;
-  if (fallbackReason !== undefined && !acceptsPublishedAddon()) {
+  if (fallbackReason !== undefined && !hasAddonChoice("any")) {
+    const remedy = hasAddonChoice("published") ? "unset the variable" : addonRemedy();
     throw new Error(
-      `${fallbackReason}, and without it a corrupt file can give wrong results: ${addonRemedy()}`,
+      `${fallbackReason}. Without the built engine, a corrupt file can give wrong results: ${remedy}`,
     );
   }
   // It runs until the process ends: recovery and shutdown need memory too.

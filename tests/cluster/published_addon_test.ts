@@ -15,8 +15,8 @@ Deno.test("A replica server without the built engine does not start, unless it b
     for (const name of ["src", "roles", "storage", "deno.json", "deno.lock", "package.json"]) {
       cpSync(`${root}/${name}`, `${dir}/${name}`, { recursive: true });
     }
+    const { PEGASUS_ENGINE_ADDON: _, ...env } = Deno.env.toObject();
     const run = async (...args) => {
-      const { PEGASUS_ENGINE_ADDON: _, ...env } = Deno.env.toObject();
       const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
         args: ["run", "-q", "-A", "roles/main.ts", ...args],
         ...{ cwd: dir, env, clearEnv: true },
@@ -27,6 +27,9 @@ Deno.test("A replica server without the built engine does not start, unless it b
     const refused = await run("replica", ...flags);
     assert.equal(refused.code, 1, refused.text);
     assert.match(refused.text, /has not been built.*wrong results.*pegasus engine/);
+    env.PEGASUS_ENGINE_ADDON = "published";
+    assert.equal((await run("replica", ...flags)).code, 1, "selecting it is no permission");
+    delete env.PEGASUS_ENGINE_ADDON;
     const started = await run("onebox", "start", "--detach", "--replicas=1", "--port-base=0");
     await run("onebox", "stop");
     assert.equal(started.code, 0, started.text);
@@ -39,7 +42,7 @@ Deno.test(
   "The log, a metric and cluster_info name a server on the published addon",
   needs(builtAddon),
   async () => {
-    const through = (name) => name === "r2" ? ["env", "PEGASUS_ENGINE_ADDON=published"] : [];
+    const through = (name) => name === "r2" ? ["env", "PEGASUS_ENGINE_ADDON=published,any"] : [];
     await withCluster({ replicas: 2, through }, async (cluster) => {
       await cluster.createTable("t", 2, 2);
       await using client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });

@@ -78,7 +78,7 @@ async function lostKeys(cuts, settings, through) {
 Deno.test("Power cuts lose no acknowledged write, with either addon", NEEDS, async () => {
   let starts = 0;
   const through = (name) =>
-    name === "r1" && ++starts % 4 === 3 ? ["env", "PEGASUS_ENGINE_ADDON=published"] : [];
+    name === "r1" && ++starts % 4 === 3 ? ["env", "PEGASUS_ENGINE_ADDON=published,any"] : [];
   assert.deepEqual(await lostKeys(rounds(5), SETTINGS, through), []);
 });
 

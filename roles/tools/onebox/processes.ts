@@ -8,6 +8,7 @@ import { closeSync, openSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { variableOf } from "../../../src/config/environment.ts";
 import { listedPath } from "../../../src/config/field.ts";
+import { hasAddonChoice } from "../../../storage/leveldb/addon/built_addon.ts";
 import { runtimeEnvironment } from "../../process/runtime_flags.ts";
 import { createDirectory } from "../../../storage/fs/durable_file.ts";
 
@@ -72,8 +73,8 @@ function serverEnvironment(role: string): Record<string, string> {
   for (const key of SHELL_KEYS) delete inherited[variableOf(key)];
   // A onebox must work without a compiler.
   return {
-    PEGASUS_ENGINE_ADDON: "any",
     ...inherited,
+    PEGASUS_ENGINE_ADDON: hasAddonChoice("published") ? "published,any" : "any",
     ...runtimeEnvironment(role, inherited),
     NO_COLOR: "1",
   };

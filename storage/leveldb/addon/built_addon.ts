@@ -49,9 +49,9 @@ export function builtAddonPath(target: string = Deno.build.target): string {
 export const PUBLISHED_ADDON =
   "the published LevelDB addon, which is slower beyond memory and does not verify every read";
 
-/** Whether a replica server may run without the built engine: "published" selects the other addon, and "any" falls back to it. */
-export function acceptsPublishedAddon(): boolean {
-  return ["published", "any"].includes(Deno.env.get("PEGASUS_ENGINE_ADDON") ?? "");
+/** Whether PEGASUS_ENGINE_ADDON has a word: "published" selects that addon, and "any" lets a replica server run on it. */
+export function hasAddonChoice(word: "published" | "any"): boolean {
+  return (Deno.env.get("PEGASUS_ENGINE_ADDON") ?? "").split(",").includes(word);
 }
 
 /** The C++ compilers that a build tries, unless `CXX` names one. */

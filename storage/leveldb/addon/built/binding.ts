@@ -4,7 +4,7 @@
 import { existsSync } from "node:fs";
 import process from "node:process";
 import { messageOf } from "../../../../src/base/errors.ts";
-import { builtAddonPath, sonameOf } from "../built_addon.ts";
+import { builtAddonPath, hasAddonChoice, sonameOf } from "../built_addon.ts";
 import { withPrivateCopy } from "../private_copy.ts";
 
 type Bytes = Uint8Array;
@@ -117,7 +117,7 @@ function openShared(path: string): Binding {
 
 /** @returns The addon, or the reason why it is not used. */
 function load(): Binding | string {
-  if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") {
+  if (hasAddonChoice("published")) {
     return "PEGASUS_ENGINE_ADDON selects the published addon";
   }
   try {
