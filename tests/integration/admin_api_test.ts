@@ -301,7 +301,12 @@ Deno.test("Rows are copied to a cluster that is known, as the user that this one
         const verifier = makeVerifier("password of west", new Uint8Array(16), 4096);
         const user = { name: "dup_west", action: "create" as const, admin: false, verifier };
         assert.equal(await east.ask("server", meta, PutUser, user), "OK");
-        assert.equal((await ask("/copy_data", admin, copy)).body.error.code, "ACL_DENY");
+        // A new user reaches the other cluster's servers a little later.
+        const code = await waitFor("the user can log in", async () => {
+          const { code } = (await ask("/copy_data", admin, copy)).body.error;
+          return code !== "UNAUTHENTICATED" && code;
+        });
+        assert.equal(code, "ACL_DENY");
         const member = { role: "staff", user: "dup_west", revoke: false };
         assert.equal(await east.ask("server", meta, GrantRole, member), "OK");
         assert.equal((await ask("/copy_data", basic("owner"), copy)).status, 403);
