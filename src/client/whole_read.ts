@@ -6,10 +6,15 @@ import { Err, StoreError } from "../base/errors.ts";
 import type { SortKeyRange, SortKeyRow } from "./options.ts";
 import type { Scan } from "./scanner.ts";
 
+/** All rows are held in memory, also by a proxy or a meta server that reads them for a caller. */
+const WHOLE_BYTES_MAX = 64 * 1024 * 1024;
+/** The memory of a row besides its key and value. */
+const ROW_BYTES = 100;
+
 /**
  * @param which Sort keys, whose rows are returned in that order, or a range.
  * @param open Opens a scan of the hash key.
- * @throws {StoreError} TIMEOUT if the deadline passes first
+ * @throws {StoreError} TIMEOUT if the deadline passes first, and INVALID_DATA if the rows are too large
  */
 export async function readWhole(
   which: Uint8Array[] | SortKeyRange,
@@ -27,11 +32,16 @@ export async function readWhole(
     for (;;) {
       const scan = open(range, leftMs());
       const rows: SortKeyRow[] = [];
+      let bytes = 0;
       for await (const batch of scan.batches()) {
         leftMs();
         if (scan.hasResumed) break;
         for (const { sortKey, value, expiresAt } of batch) {
           if (names?.has(latin(sortKey)) === false) continue;
+          if ((bytes += ROW_BYTES + sortKey.length + value.length) > WHOLE_BYTES_MAX) {
+            const text = "The rows take more than 64 MiB: use a limit, list, or a scan";
+            throw new StoreError(Err.INVALID_DATA, text);
+          }
           rows.push(expiresAt === undefined ? { sortKey, value } : { sortKey, value, expiresAt });
         }
       }

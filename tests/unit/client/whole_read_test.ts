@@ -1,5 +1,6 @@
 // A multiGet without a limit returns all rows from one snapshot, also beyond the limits of one response.
 
+import { readWhole } from "../../../src/client/whole_read.ts";
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
@@ -41,3 +42,11 @@ Deno.test("A large multiGet starts again if it loses its snapshot, and keeps its
       code: Err.TIMEOUT,
     });
   }));
+
+Deno.test("A read without a limit stops at 64 MiB", async () => {
+  const row = { sortKey: Uint8Array.of(1), value: new Uint8Array(1_000_000) };
+  const read = (count) =>
+    readWhole({}, 1, { now: () => 0 }, () => ({ batches: () => Array(count).fill([row]) }));
+  assert.equal((await read(60)).length, 60);
+  await assert.rejects(read(70), /more than 64 MiB/);
+});
