@@ -95,6 +95,12 @@ const VIEW_BYTES_MIN = 64;
 
 /** Writes the next reply of a reader. */
 function transcode(out: OutBuffer, reader: ReplyReader, version: RespVersion): void {
+  const count = reader.enterArray();
+  if (count >= 0) {
+    head(out, "*", count);
+    for (let i = 0; i < count; i++) transcode(out, reader, version);
+    return;
+  }
   const length = reader.enterBytes();
   if (length < 0) return writeReply(out, reader.next(2), version);
   const { bytes: source, at: start } = reader;

@@ -186,6 +186,8 @@ export class EvaluationContext implements CommandContext, RawRows {
   /** Lookups of rows that are not loaded. The commands continue without them, to find out what else they need. */
   #misses = 0;
   #expectedRanges = 0;
+  /** The size of the reply that was bounded last. */
+  #replyBytes = 0;
   /** {@link changedBytes} before the current command. */
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
@@ -238,7 +240,7 @@ export class EvaluationContext implements CommandContext, RawRows {
         const evaluated = this.#evaluateOne(evaluate, calls[i]!);
         const reply = isTransaction ? evaluated : this.#boundedReply(evaluated, total);
         const most = isTransaction ? this.limits.replyBytes : this.#replyBytesMax;
-        if ((total += replyBytesOf(reply)) > most) {
+        if ((total += isTransaction ? replyBytesOf(reply) : this.#replyBytes) > most) {
           throw new TooMuchWork(`the replies are longer than ${most} bytes in total`);
         }
         replies[i] = this.#undoIfFailed(reply, mark, this.#changedBefore);
@@ -296,9 +298,11 @@ export class EvaluationContext implements CommandContext, RawRows {
       this.#firstView = this.#views = undefined;
       this.#pacedFrom = Math.max(this.#pacedFrom, this.steps + UNPACED_STEPS_MAX);
       const reply = this.#runNext(calls[i]!, evaluate, i);
-      if (reply !== undefined) bytes += replyBytesOf(replies[i] = reply);
-      // While rows are missing, the other commands find out what they need.
-      else if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
+      if (reply !== undefined) {
+        replies[i] = reply;
+        bytes += this.#replyBytes;
+      } else if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
+        // Otherwise rows are missing, and the other commands find out what they need.
         if (!mayWait) this.#misses = 0;
         break;
       }
@@ -356,7 +360,9 @@ export class EvaluationContext implements CommandContext, RawRows {
     // The replies of a transaction stay in the gateway.
     const fitsTransaction = total <= this.limits.replyBytes && this.#mayLeave;
     if (total > this.#replyBytesMax && fitsTransaction) throw new OtherPartition();
-    return bytes > BASE_LIMITS.replyBytes ? TOO_LONG : reply;
+    const isTooLong = bytes > BASE_LIMITS.replyBytes;
+    this.#replyBytes = isTooLong ? replyBytesOf(TOO_LONG) : bytes;
+    return isTooLong ? TOO_LONG : reply;
   }
 
   attempt(work: () => Reply): Reply {

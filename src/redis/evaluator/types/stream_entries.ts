@@ -2,6 +2,7 @@
 // milliseconds and a number within them, so that the order of names is the order of rows.
 
 import { getU32BE, putU32BE } from "../../../base/integers.ts";
+import { slab } from "../../../base/byte_slab.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { array, bytes, NIL_ARRAY, Refusal, type Reply } from "../values/reply.ts";
 import type { Row } from "../formats/rows.ts";
@@ -110,11 +111,42 @@ export function rowName({ sortKey }: Row): bigint {
 
 /** An entry in an answer: its name, and its fields. */
 export function entryReply(row: Row): Reply {
-  return namedReply(rowName(row), row.value);
+  return array([bytes(storedNameText(restOf(row.sortKey))), fieldsReply(row.value)]);
+}
+
+/** As {@link nameText}, for the 16 bytes of a name. It needs no `bigint` or string while both numbers are safe integers. */
+function storedNameText(stored: Uint8Array): Uint8Array {
+  const half = (at: number): number => getU32BE(stored, at) * 2 ** 32 + getU32BE(stored, at + 4);
+  const [ms, sequence] = [half(0), half(8)];
+  if (Math.max(ms, sequence) > Number.MAX_SAFE_INTEGER) return nameText(entryNameFrom(stored));
+  const dashAt = digitCount(ms);
+  const text = slab.take(dashAt + 1 + digitCount(sequence));
+  putDigits(text, dashAt, ms);
+  text[dashAt] = 0x2d;
+  putDigits(text, text.length, sequence);
+  return text;
+}
+
+function digitCount(value: number): number {
+  let count = 1;
+  for (let next = 10; next <= value; next *= 10) count++;
+  return count;
+}
+
+/** Writes a safe integer in decimal so that it ends before `end`. */
+function putDigits(text: Uint8Array, end: number, value: number): void {
+  do {
+    const rest = Math.floor(value / 10);
+    text[--end] = 0x30 + (value - 10 * rest);
+    value = rest;
+  } while (value > 0);
+}
+
+function fieldsReply(stored: Uint8Array): Reply {
+  return array(decodeFields(stored).map(bytes));
 }
 
 /** @param fields As they are stored; `undefined`: the entry is no more. */
 export function namedReply(name: bigint, fields: Uint8Array | undefined): Reply {
-  const shown = fields === undefined ? NIL_ARRAY : array(decodeFields(fields).map(bytes));
-  return array([bytes(nameText(name)), shown]);
+  return array([bytes(nameText(name)), fields === undefined ? NIL_ARRAY : fieldsReply(fields)]);
 }

@@ -265,6 +265,13 @@ export class ReplyReader {
     return this.#varint();
   }
 
+  /** If an array is next, moves to its first item and returns their number. Otherwise returns -1. */
+  enterArray(): number {
+    if (this.bytes[this.at] !== ARRAY) return -1;
+    this.at++;
+    return this.#varint();
+  }
+
   list(count: number, depth: number): Reply[] {
     const items: Reply[] = [];
     for (let i = 0; i < count; i++) items.push(this.next(depth + 1));

@@ -43,21 +43,27 @@ export function encodePosition(position: Position, latitudeMax = LATITUDE_MAX): 
   );
 }
 
-/** The middle of the cell with this number. */
+/** Joins every second bit of a 32-bit number, starting with the lowest. */
+function evenBits(bits: number): number {
+  bits &= 0x5555_5555;
+  bits = (bits | bits >>> 1) & 0x3333_3333;
+  bits = (bits | bits >>> 2) & 0x0f0f_0f0f;
+  bits = (bits | bits >>> 4) & 0x00ff_00ff;
+  return (bits | bits >>> 8) & 0xffff;
+}
+
+/** The middle of a cell along one side. */
+function middleOf(cell: number, max: number): number {
+  const edge = (place: number): number => -max + place / CELLS * 2 * max;
+  return Math.min(max, (edge(cell) + edge(cell + 1)) / 2);
+}
+
+/** The middle of the cell with this number. The fraction of a score that ZADD has stored is ignored. */
 export function decodePosition(number: number): Position {
-  let [longitude, latitude] = [0, 0];
-  let bits = BigInt(number);
-  for (let scale = 1; scale <= CELLS; scale *= 2, bits >>= 2n) {
-    latitude += Number(bits & 1n) * scale;
-    longitude += Number((bits >> 1n) & 1n) * scale;
-  }
-  const middle = (cell: number, max: number) => {
-    const [from, to] = [cell, cell + 1].map((edge) => -max + edge / CELLS * 2 * max);
-    return (from! + to!) / 2;
-  };
+  const [high, low] = [Math.floor(Math.trunc(number) / 2 ** 32) & 0x3f_ffff, number | 0];
   return {
-    longitude: Math.min(LONGITUDE_MAX, middle(longitude, LONGITUDE_MAX)),
-    latitude: Math.min(LATITUDE_MAX, middle(latitude, LATITUDE_MAX)),
+    longitude: middleOf(evenBits(high >>> 1) << 16 | evenBits(low >>> 1), LONGITUDE_MAX),
+    latitude: middleOf(evenBits(high) << 16 | evenBits(low), LATITUDE_MAX),
   };
 }
 

@@ -95,3 +95,12 @@ Deno.test("geohash: a search over the date line finds both sides", () => {
   const near = run("geosearch", "g", "frommember", "north", "byradius", "1200", "km", "asc");
   assert.equal(near.kind === "array" && near.items.length, 2, "over the pole");
 });
+
+Deno.test("Every score has a position, whose cell is that of its integer part", () => {
+  const lastCell = 2 ** 52 - 1;
+  fc.assert(fc.property(fc.integer({ min: 0, max: lastCell }), (cell) => {
+    assert.equal(encodePosition(decodePosition(cell)), cell);
+  }));
+  assert.deepEqual(decodePosition(1234.5), decodePosition(1234));
+  assert.deepEqual(decodePosition(Infinity), decodePosition(0));
+});

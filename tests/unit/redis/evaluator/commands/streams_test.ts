@@ -124,3 +124,13 @@ Deno.test("streams: a capped stream drops a measured node without reading the ne
   assert.equal(context.bytes, 100 * 10);
   assert.equal(Number(context.run({ name: "xlen", args: [utf8("capped")] }).value), 200);
 });
+
+Deno.test("streams: XRANGE shows IDs of every length exactly", () => {
+  const context = new MapContext();
+  const run = (name, ...args) => context.run({ name, args: args.map(utf8) });
+  const numbers = [1n, 9n, 10n, 10n ** 15n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 64n - 2n];
+  const ids = numbers.flatMap((ms) => [0n, ...numbers].map((sequence) => `${ms}-${sequence}`));
+  for (const id of ids) run("xadd", "s", id, "a", "1");
+  const shown = run("xrange", "s", "-", "+").items.map(({ items }) => items[0].value);
+  assert.deepEqual(shown, ids.map(utf8));
+});
