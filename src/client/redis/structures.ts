@@ -169,7 +169,8 @@ export function structureBody(
     if (command.isPaged) rowsMax = calls[i]!.rowsMax;
     isWrite ||= command.access === "write";
     const { keys: { first, last }, findKeys } = command;
-    if (hasOwnKeys && first === last && findKeys === undefined) continue;
+    const hasOneKey = first === last || calls[i]!.args.length === 1;
+    if (hasOwnKeys && hasOneKey && findKeys === undefined) continue;
     for (const key of keysNamedBy(command, calls[i]!.args)) {
       const other = headKeyFor(key, placement);
       if (!equalBytes(other, keys[hasOwnKeys ? i : 0]!)) keys.push(other);

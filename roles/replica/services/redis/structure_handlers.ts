@@ -119,8 +119,21 @@ const GUEST_NEEDS: typeof READ_NEEDS = {
 /** Higher ages are reported as this. */
 const AGE_MS_MAX = 600_000;
 
-/** While rows are on disk, a pipeline reads so many keys at most: they are fetched before their size is known. */
+/** A pipeline reads at most this many keys from disk, because they are fetched before their size is known. */
 const COLD_COMMANDS_MAX = 16;
+
+/** How many of the first `count` keys a pipeline may read within that limit. */
+function warmPrefix(
+  engine: Readable["engine"] | undefined,
+  keys: readonly Uint8Array[],
+  count: number,
+): number {
+  if (count <= COLD_COMMANDS_MAX || engine?.isCold() !== true) return count;
+  for (let i = 0, cold = 0; i < count; i++) {
+    if (engine.isCold(keys[i]) && ++cold > COLD_COMMANDS_MAX) return i;
+  }
+  return count;
+}
 
 /** The range budget within which one evaluation reads straight from the engine, which takes about a millisecond, and the cost of a seek. */
 const DIRECT_BYTES_MAX = 1024 * 1024;
@@ -388,9 +401,8 @@ class StructureDesk {
     if (!request.isPipeline) return undefined;
     const { admission, clock } = this.#host;
     const driver = admission.driverOf(request.partition);
-    const { length } = request.commands;
-    const isCold = what === "read" && driver?.engine?.isCold() === true;
-    const wanted = isCold ? Math.min(length, COLD_COMMANDS_MAX) : length;
+    const { keys, commands: { length } } = request;
+    const wanted = what === "read" ? warmPrefix(driver?.engine, keys, length) : length;
     return driver?.guard.allowance(what, wanted, monoOf(clock)) ?? 0;
   }
 

@@ -30,8 +30,11 @@ class ColdEngine extends MemoryEngine {
   fetched: string[] = [];
   #waiting: (() => void)[] = [];
 
-  isCold(): boolean {
-    return this.isBeyondMemory;
+  /** The hash keys whose rows are cached all the same. */
+  readonly cached = new Set<string>();
+
+  isCold(key?: Uint8Array): boolean {
+    return this.isBeyondMemory && !(key && this.cached.has(fromUtf8(key.subarray(2))));
   }
 
   fetch(keys: readonly Uint8Array[]): Promise<void> {
@@ -119,6 +122,10 @@ Deno.test("A pipeline fetches the rows of its first commands only, and one of pl
   await engine.answer();
   assert.equal(engine.fetched.length, 16);
   assert.equal(decodeReply(read.response.replies).items.length, 16);
+  for (let i = 0; i < 70; i++) engine.cached.add(`k${i}`);
+  const next = shard.call(StructureRead, { stale: false, stalenessMaxMs: 0, ...pipeline("get") });
+  await engine.answer();
+  assert.equal(decodeReply(next.response.replies).items.length, 86, "Cached keys do not count");
   await shard.close();
 });
 
