@@ -84,7 +84,7 @@ export class KeyListing {
     database: number,
   ): Promise<ScannedKeys> {
     const found = this.#takeAhead(place, withType, database) ??
-      await this.#read(place, withType, database, readSize(place, count));
+      await this.#read(place, withType, database, readSize(place, count), count);
     if (found === undefined) return { keys: undefined, next: undefined };
     const keys = found.keys.slice(0, count);
     const rest = found.keys.slice(count);
@@ -105,12 +105,13 @@ export class KeyListing {
     return found !== undefined && found.until > performance.now() ? found : undefined;
   }
 
-  /** Reads a page of a partition; `undefined` = there is no such partition. */
+  /** Reads batches of `size` rows until it has `count` keys; `undefined` = there is no such partition. */
   async #read(
     place: ScanPlace,
     withType: boolean,
     database: number,
     size: number,
+    count: number,
   ): Promise<Ahead | undefined> {
     const until = performance.now() + AHEAD_MS;
     // Queries to meta are paced, so only two pages make one: the table may have been replaced before a scan, or split before its end.
@@ -118,18 +119,21 @@ export class KeyListing {
     if (isFirst || place.partition >= (await this.routes()).partitionCount) {
       await this.rows.loadRoutes(true);
     }
+    const keys: FoundKey[] = [];
     try {
       for await (const { heads } of this.heads(place, database, size, false)) {
-        const keys = await this.found(heads, withType);
-        if (keys.length > 0) return { keys, goesOn: true, until };
+        const found = await this.found(heads, withType);
+        if (keys.push(...found) >= Math.min(count, PAGE)) return { keys, goesOn: true, until };
+        if (found.length > 0 || size === PAGE) continue;
         // Many keys of other databases may follow.
-        if (size < PAGE) return await this.#read(place, withType, database, PAGE);
+        if (keys.length > 0) return { keys, goesOn: true, until };
+        return await this.#read(place, withType, database, PAGE, count);
       }
     } catch (error) {
       if (hasCode(error, Err.INVALID_ARGUMENT)) return undefined;
       throw error;
     }
-    return { keys: [], goesOn: false, until };
+    return { keys, goesOn: false, until };
   }
 
   /** Yields the head rows of keys from a place to the end of its partition. The server skips their members. */

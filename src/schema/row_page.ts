@@ -1,5 +1,6 @@
 // Consecutive rows of a range as the storage engine has read them: their bytes in one block, and no object for each row.
 
+import { viewOf } from "../base/bytes.ts";
 import { getU32BE } from "../base/integers.ts";
 import type { Entry } from "./row_span.ts";
 
@@ -16,6 +17,7 @@ export interface Rows {
   /** A row's stored value without its first `skipped` bytes. */
   value(row: number, skipped?: number): Uint8Array;
   expireTs(row: number): number;
+  sortKeyLength(row: number): number;
 }
 
 /** Rows that are objects already, such as the result of a merge. */
@@ -41,6 +43,11 @@ export class EntryRows implements Rows {
   expireTs(row: number): number {
     return getU32BE(this.entries[row]![1], 0);
   }
+
+  sortKeyLength(row: number): number {
+    const key = this.entries[row]![0];
+    return key.length - 2 - (key[0]! << 8 | key[1]!);
+  }
 }
 
 /** The first `count` rows as objects. */
@@ -52,6 +59,8 @@ export function entriesOf(rows: Rows, count: number = rows.length): Entry[] {
 
 /** See the file comment. Keys and values may be in the same array. */
 export class RowPage implements Rows {
+  #keyView: DataView | undefined;
+  #valueView: DataView | undefined;
   /** @param offsets For each row, the start and the end of its key in `keys`, and those of its value in `values`. */
   constructor(readonly keys: Uint8Array, readonly values: Uint8Array, readonly offsets: number[]) {}
 
@@ -68,6 +77,14 @@ export class RowPage implements Rows {
       }
     }
     return new RowPage(bytes, bytes, offsets);
+  }
+
+  get keyView(): DataView {
+    return this.#keyView ??= viewOf(this.keys);
+  }
+
+  get valueView(): DataView {
+    return this.#valueView ??= this.values === this.keys ? this.keyView : viewOf(this.values);
   }
 
   get length(): number {
@@ -88,6 +105,11 @@ export class RowPage implements Rows {
 
   keyLength(row: number): number {
     return this.offsets[OFFSETS_PER_ROW * row + 1]! - this.offsets[OFFSETS_PER_ROW * row]!;
+  }
+
+  sortKeyLength(row: number): number {
+    const at = this.offsets[OFFSETS_PER_ROW * row]!;
+    return this.keyLength(row) - 2 - (this.keys[at]! << 8 | this.keys[at + 1]!);
   }
 
   value(row: number, skipped = 0): Uint8Array {

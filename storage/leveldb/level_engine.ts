@@ -5,6 +5,7 @@
 import { assert } from "../../src/base/assert.ts";
 import { renewedSet } from "../../src/base/renewed.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
+import { isWithinHashKey } from "../../src/schema/key_format.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import {
   BUDGET_ROW_BYTES,
@@ -110,6 +111,10 @@ export async function describeLevel(
 
 /** The binding passes at most 512 entries on the event loop, including overwritten and deleted ones. */
 const CACHED_PAGE_ROWS = 256;
+const SHORT_PAGE_ROWS_MIN = 16;
+
+/** So much of one hash key is read through the block cache for a request, even after it has become long. */
+const CACHED_BYTES_MAX = 1024 * 1024;
 
 function entriesOfAll(pages: readonly RowPage[]): Entry[] {
   return pages.length === 1 ? entriesOf(pages[0]!) : pages.flatMap((page) => entriesOf(page));
@@ -382,13 +387,16 @@ class LevelIterator implements EngineIterator {
   readonly #hasValues: boolean;
   readonly #budget: RangeBudget | undefined;
   readonly #readers: Set<Reader>;
+  /** While it is positive, a long read tries the block cache first, which needs no thread. */
+  #cachedBytes: number;
+  #hasWaited = false;
   #closing: Promise<void> | undefined;
 
   /** @param readers Those of the database, to which this one belongs until it is closed. */
   constructor(
     cursor: Cursor,
     check: RowCheck,
-    { values = true, budget }: RangeOptions,
+    { values = true, budget, gte, lt }: RangeOptions,
     readers: Set<Reader>,
     readonly pinned: readonly PinnedBuffer[] | undefined,
   ) {
@@ -396,6 +404,7 @@ class LevelIterator implements EngineIterator {
     this.#check = check;
     this.#hasValues = values;
     this.#budget = budget;
+    this.#cachedBytes = budget && gte && lt && isWithinHashKey(gte, lt) ? CACHED_BYTES_MAX : 0;
     this.#readers = readers.add(this);
   }
 
@@ -415,11 +424,12 @@ class LevelIterator implements EngineIterator {
       for (let bytes = 0; count > 0 && bytes < bytesMax;) {
         if (this.#closing !== undefined) throw closedError();
         if (cursor.hasEnded === true) break;
-        const page = await (isShort(budget)
-          ? cursor.shortPage?.(count, budget!.leftBytes)
-          : cursor.page(count));
+        const reading = this.#read(count);
+        this.#hasWaited ||= reading instanceof Promise && this.#cachedBytes > 0;
+        const page = reading instanceof Promise ? await reading : reading;
         if (page === undefined) {
-          budget!.extend();
+          if (isShort(budget)) budget!.extend();
+          else this.#cachedBytes = 0;
           continue;
         }
         if (page.length === 0) {
@@ -429,12 +439,28 @@ class LevelIterator implements EngineIterator {
         pages.push(page);
         count -= page.length;
         bytes += pageBytes;
+        this.#cachedBytes -= pageBytes;
         budget?.spend(pageBytes + BUDGET_ROW_BYTES * page.length);
       }
     } catch (error) {
       throw this.#check.failed("Cannot read a range", error);
     }
     return pages;
+  }
+
+  /** @returns `undefined` if the page is too large for the budget, or for the block cache. */
+  #read(count: number): RowPage | Promise<RowPage | undefined> | undefined {
+    const [cursor, budget] = [this.#cursor, this.#budget];
+    if (isShort(budget)) {
+      // A refused page has been read in vain, so half of the budget is left for the keys and values.
+      const rows = Math.floor(budget!.leftBytes / (2 * BUDGET_ROW_BYTES));
+      return cursor.shortPage?.(
+        Math.min(count, Math.max(rows, SHORT_PAGE_ROWS_MIN)),
+        budget!.leftBytes,
+      );
+    }
+    if (this.#cachedBytes <= 0) return cursor.page(count);
+    return cursor.shortPage?.(Math.min(count, CACHED_PAGE_ROWS), CACHED_BYTES_MAX);
   }
 
   /** Reads the first rows without waiting, and closes the iterator. @returns `undefined` unless all are cached and within the budget. */
@@ -469,6 +495,10 @@ class LevelIterator implements EngineIterator {
 
   seek(key: Uint8Array): void {
     this.#cursor.seek(key);
+    // A listing of keys seeks from one to the next. That needs no thread while other reads have left their blocks in the cache.
+    if (this.#budget !== undefined && !this.#hasWaited) {
+      this.#cachedBytes = Math.max(this.#cachedBytes, 1);
+    }
   }
 
   close(): Promise<void> {

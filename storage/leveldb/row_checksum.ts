@@ -77,8 +77,7 @@ export class RowCheck {
   /** As {@link open}, for all rows of a page, which is changed in place. @throws {EngineError} */
   openPage(page: RowPage): void {
     if (!this.hasChecksums) return;
-    const { offsets } = page;
-    const [keys, values] = [viewOf(page.keys), viewOf(page.values)];
+    const { offsets, keyView: keys, valueView: values } = page;
     for (let at = 0; at < offsets.length; at += OFFSETS_PER_ROW) {
       const start = offsets[at + 2]!;
       const end = offsets[at + 3] = offsets[at + 3]! - ROW_CHECKSUM_BYTES;
@@ -102,10 +101,6 @@ export class RowCheck {
     this.#onFailure?.(error);
     return error;
   }
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** @returns The value, a view. @throws {EngineError} `corruption` if it is not what was stored under the key. */

@@ -222,25 +222,28 @@ export async function readMultiGetRange(
   const reader = new RangeReader(iterator, { shows, budget, nowSeconds, endOfTurn });
   const hasHead = request.startSortKey.length === 0 && request.startInclusive;
   const values = hasHead && !noValue ? rangeValues(scope, form) : undefined;
+  const [keyAt, valueAt] = [2 + hashKey.length, noValue ? undefined : VALUE_HEADER_BYTES];
   try {
     // One row more than wanted: only a row behind the limit makes the answer incomplete. And as many as were looked at so
     // far: 3000 expired rows in front of 10 wanted ones are fetched in 17 blocks instead of 273.
     while (!stopped && await reader.fill(Math.max(rowsMax - rows.count + 1, examined))) {
       const { block } = reader;
+      let taken = -1;
       for (let row = reader.take(); row >= 0; row = reader.take()) {
         examined++;
-        last = block.key(row, 2 + hashKey.length);
-        const expireTs = block.expireTs(row);
-        if (!hasPassed(expireTs, nowSeconds) && matchesFilter(last, sortKeyFilter)) {
-          const value = noValue
-            ? undefined
-            : values?.of(block.key(row), block.value(row)) ?? block.value(row, VALUE_HEADER_BYTES);
-          rows.add(last, value instanceof Promise ? await value : value, expireTs || undefined);
-        }
+        const expireTs = block.expireTs(taken = row);
+        const isWanted = !hasPassed(expireTs, nowSeconds) &&
+          (sortKeyFilter.type === "none" || matchesFilter(block.key(row, keyAt), sortKeyFilter));
+        const shown = isWanted ? values?.of(block.key(row), block.value(row)) : undefined;
+        if (shown !== undefined) {
+          const value = shown instanceof Promise ? await shown : shown;
+          rows.add(block.key(row, keyAt), value, expireTs || undefined);
+        } else if (isWanted) rows.addFrom(block, row, keyAt, valueAt, expireTs || undefined);
         stopped = rows.count >= rowsMax || rows.dataBytes >= bytesMax ||
           examined >= scope.limits.multiGetExaminedMax;
         if (stopped) break;
       }
+      if (taken >= 0) last = block.key(taken, keyAt);
       stopped ||= isOver(scope, deadline);
     }
     complete = !(await reader.fill(1));

@@ -309,17 +309,17 @@ async function readBatch(
   let place: Uint8Array | undefined;
   // One row more than wanted shows whether the scan continues.
   while (!stopped && await reader.fill(Math.max(rowsMax - rows.count + 1, examined))) {
-    let last: Uint8Array | undefined;
+    let last = -1;
     const { block } = reader;
     for (let row = reader.take(); row >= 0; row = reader.take()) {
       examined++;
-      const key = last = block.key(row);
-      const isShown = values?.shows(key, block.value(row), nowSeconds) !== false;
-      if (isShown && !hasPassed(block.expireTs(row), nowSeconds) && matches(key, request)) {
+      last = row;
+      const isShown = values?.shows(block.key(row), block.value(row), nowSeconds) !== false;
+      if (isShown && !hasPassed(block.expireTs(row), nowSeconds) && matches(block, row, request)) {
         matched++;
-        const value = values?.of(key, block.value(row));
+        const value = values?.of(block.key(row), block.value(row));
         if (!request.countOnly) {
-          addRow(rows, key, block, row, request, value instanceof Promise ? await value : value);
+          addRow(rows, block, row, request, value instanceof Promise ? await value : value);
         }
       }
       stopped = rows.count >= rowsMax || rows.dataBytes >= limits.scanBytesMax ||
@@ -328,19 +328,24 @@ async function readBatch(
     }
     stopped ||= isOver(scope, deadline);
     // A copy: it is of this block.
-    if (request.countOnly && request.returnPlace && last !== undefined) place = last.slice();
+    if (request.countOnly && request.returnPlace && last >= 0) place = block.key(last).slice();
   }
   if (place !== undefined) rows.add(place, undefined, undefined);
   return { rows, count: request.countOnly ? matched : 0, more: await reader.fill(rowsMax) };
 }
 
-/** Whether a raw key passes the filters. */
-function matches(key: Uint8Array, { hashKeyFilter, sortKeyFilter }: GetScannerRequest): boolean {
+/** Whether a row passes the filters. */
+function matches(
+  block: Rows,
+  row: number,
+  { hashKeyFilter, sortKeyFilter }: GetScannerRequest,
+): boolean {
   if (hashKeyFilter.type === "none" && sortKeyFilter.type === "none") return true;
   // The length decides most rows of a listing of Redis keys, without taking the key apart.
-  const sortKeyBytes = key.length - 2 - (key[0]! << 8 | key[1]!);
-  if (sortKeyFilter.type === "exact" && sortKeyBytes !== sortKeyFilter.pattern.length) return false;
-  const parts = decodeKey(key);
+  if (sortKeyFilter.type === "exact" && block.sortKeyLength(row) !== sortKeyFilter.pattern.length) {
+    return false;
+  }
+  const parts = decodeKey(block.key(row));
   return parts !== undefined && matchesFilter(parts.hashKey, hashKeyFilter) &&
     matchesFilter(parts.sortKey, sortKeyFilter);
 }
@@ -369,21 +374,19 @@ function nextCandidate(
 /** @param shown The value to return, if it may differ from the stored one. */
 function addRow(
   rows: RowBlock,
-  key: Uint8Array,
   block: Rows,
   row: number,
   request: GetScannerRequest,
   shown: Uint8Array | undefined,
 ): void {
-  if (request.returnVersion && !request.noValue) {
-    const stored = block.value(row);
-    return rows.add(
-      key,
-      shown ? concatBytes([stored.subarray(0, VALUE_HEADER_BYTES), shown]) : stored,
-    );
+  const hasHeader = request.returnVersion && !request.noValue;
+  const time = hasHeader ? undefined : timeOf(block, row, request);
+  if (shown === undefined) {
+    const valueAt = request.noValue ? undefined : hasHeader ? 0 : VALUE_HEADER_BYTES;
+    return rows.addFrom(block, row, 0, valueAt, time);
   }
-  const value = request.noValue ? undefined : shown ?? block.value(row, VALUE_HEADER_BYTES);
-  rows.add(key, value, timeOf(block, row, request));
+  const header = block.value(row).subarray(0, VALUE_HEADER_BYTES);
+  rows.add(block.key(row), hasHeader ? concatBytes([header, shown]) : shown, time);
 }
 
 /** The time that the request wants of a row, in seconds since 2016. */

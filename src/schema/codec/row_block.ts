@@ -10,10 +10,11 @@
 // the received frame. Page: docs/internals/wire-protocol.md, "Rows".
 
 import { blocks } from "../../base/block_pool.ts";
-import { EMPTY } from "../../base/bytes.ts";
+import { EMPTY, viewOf } from "../../base/bytes.ts";
 import { getU32LE, putU32LE } from "../../base/integers.ts";
 import { bytes, type Field, type Of, optional, SchemaError, struct, u32 } from "./field.ts";
 import type { Unpacker } from "./pack.ts";
+import { OFFSETS_PER_ROW, RowPage, type Rows } from "../row_page.ts";
 
 /** One row of a range read. `value` is absent when only keys were asked for. */
 export const row = struct({ key: bytes, value: optional(bytes), expireTs: optional(u32) });
@@ -27,6 +28,22 @@ const COUNT_BYTES = 4;
 const ROW_BYTES_MIN = 4;
 /** A row without its key and value at most. */
 const ROW_HEADS_BYTES = 12;
+
+/** Up to this size, copying a row word by word costs less than creating views of it. */
+const COPIED_BYTES_MAX = 256;
+
+/** @returns Where the copy ends. */
+function copyWords(
+  source: DataView,
+  from: number,
+  to: number,
+  target: DataView,
+  at: number,
+): number {
+  for (; from + 4 <= to; from += 4, at += 4) target.setInt32(at, source.getInt32(from, true), true);
+  while (from < to) target.setUint8(at++, source.getUint8(from++));
+  return at;
+}
 
 /** Takes a row where it lies: its key, and its value, which is empty if there is none; `expireTs` -1 = it has none. */
 export type RowVisitor = (
@@ -44,6 +61,7 @@ export class RowBlock {
   #pieces: Uint8Array[] = [];
   readonly #lengths: number[] = [];
   #piece: Uint8Array = EMPTY;
+  #pieceView: DataView | undefined;
   #used = 0;
   #whole: Uint8Array | undefined;
   #isMoved = false;
@@ -83,18 +101,8 @@ export class RowBlock {
 
   /** Copies a row behind the others. */
   add(key: Uint8Array, value: Uint8Array | undefined, expireTs?: number): void {
-    if (this.#whole !== undefined || this.#isMoved) {
-      throw new Error("The rows of this block are complete");
-    }
-    const dataBytes = key.length + (value === undefined ? 0 : value.length);
-    if (this.#used + ROW_HEADS_BYTES + dataBytes > this.#piece.length) {
-      this.#endPiece();
-      this.#piece = blocks.take(ROW_HEADS_BYTES + dataBytes);
-    }
+    let at = this.#startRow(key.length, value?.length, expireTs);
     const bytes = this.#piece;
-    const flags = (value === undefined ? 0 : HAS_VALUE) + (expireTs === undefined ? 0 : HAS_EXPIRY);
-    let at = this.#used + 4;
-    putU32LE(bytes, this.#used, key.length * 4 + flags);
     bytes.set(key, at);
     at += key.length;
     if (value !== undefined) {
@@ -102,10 +110,67 @@ export class RowBlock {
       bytes.set(value, at + 4);
       at += 4 + value.length;
     }
-    if (expireTs !== undefined) putU32LE(bytes, at, expireTs);
-    this.#used = expireTs === undefined ? at : at + 4;
+    this.#endRow(at, expireTs);
+  }
+
+  /**
+   * As {@link add}, for a row of the storage engine without the first bytes of its key and its value.
+   *
+   * @param valueAt `undefined` leaves the value out.
+   */
+  addFrom(
+    rows: Rows,
+    row: number,
+    keyAt: number,
+    valueAt: number | undefined,
+    expireTs?: number,
+  ): void {
+    if (
+      !(rows instanceof RowPage) || rows.keyLength(row) + rows.valueLength(row) > COPIED_BYTES_MAX
+    ) {
+      const value = valueAt === undefined ? undefined : rows.value(row, valueAt);
+      return this.add(rows.key(row, keyAt), value, expireTs);
+    }
+    const { offsets } = rows;
+    const first = OFFSETS_PER_ROW * row;
+    const valueBytes = valueAt === undefined ? undefined : rows.valueLength(row) - valueAt;
+    let at = this.#startRow(rows.keyLength(row) - keyAt, valueBytes, expireTs);
+    const target = this.#pieceView ??= viewOf(this.#piece);
+    at = copyWords(rows.keyView, offsets[first]! + keyAt, offsets[first + 1]!, target, at);
+    if (valueBytes !== undefined) {
+      const end = offsets[first + 3]!;
+      target.setUint32(at, valueBytes, true);
+      at = copyWords(rows.valueView, end - valueBytes, end, target, at + 4);
+    }
+    this.#endRow(at, expireTs);
+  }
+
+  /** Makes room for a row, and writes its first word. @returns Where its key goes. */
+  #startRow(
+    keyBytes: number,
+    valueBytes: number | undefined,
+    expireTs: number | undefined,
+  ): number {
+    if (this.#whole !== undefined || this.#isMoved) {
+      throw new Error("The rows of this block are complete");
+    }
+    const dataBytes = keyBytes + (valueBytes ?? 0);
+    if (this.#used + ROW_HEADS_BYTES + dataBytes > this.#piece.length) {
+      this.#endPiece();
+      this.#piece = blocks.take(ROW_HEADS_BYTES + dataBytes);
+      this.#pieceView = undefined;
+    }
+    const flags = (valueBytes === undefined ? 0 : HAS_VALUE) +
+      (expireTs === undefined ? 0 : HAS_EXPIRY);
+    putU32LE(this.#piece, this.#used, keyBytes * 4 + flags);
     this.#dataBytes += dataBytes;
     this.#count++;
+    return this.#used + 4;
+  }
+
+  #endRow(at: number, expireTs: number | undefined): void {
+    if (expireTs !== undefined) putU32LE(this.#piece, at, expireTs);
+    this.#used = expireTs === undefined ? at : at + 4;
   }
 
   /** Turns the order of the rows around, which completes them. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type Row, RowBlock, rowBlock } from "../../../../src/schema/codec/row_block.ts";
+import { RowPage } from "../../../../src/schema/row_page.ts";
 
 const anyRow: fc.Arbitrary<Row> = fc.record({
   key: fc.uint8Array({ maxLength: 300 }),
@@ -115,4 +116,24 @@ Deno.test("rowBlock refuses blocks that are cut off, too long, or promise too mu
       assert.equal((error as Error).name, "SchemaError");
     }
   }));
+});
+
+Deno.test("A row of a page is added as a copy of its key and value would be", () => {
+  const part = fc.uint8Array({ minLength: 3, maxLength: 200, size: "max" });
+  const stored = fc.array(fc.tuple(part, part), { maxLength: 400, size: "max" });
+  const skipped = fc.integer({ min: 0, max: 3 });
+  const valueSkipped = fc.option(skipped, { nil: undefined });
+  fc.assert(
+    fc.property(stored, skipped, valueSkipped, (entries, keyAt, valueAt) => {
+      const [page, block] = [RowPage.of(entries), new RowBlock()];
+      const rows = entries.map(([key, value], i) => {
+        const expireTs = i % 3 || undefined;
+        block.addFrom(page, i, keyAt, valueAt, expireTs);
+        const rest = valueAt === undefined ? undefined : value.subarray(valueAt);
+        return { key: key.subarray(keyAt), value: rest, expireTs };
+      });
+      assert.deepEqual(block.bytes(), RowBlock.of(rows).bytes());
+    }),
+    { numRuns: 30 },
+  );
 });

@@ -78,3 +78,37 @@ Deno.test("Cached pages have the rows of an iterator", needs(builtAddon), async 
     Deno.removeSync(dir, { recursive: true });
   }
 });
+
+Deno.test(
+  "A read that becomes long keeps its place, and fills the cache",
+  needs(builtAddon),
+  async () => {
+    const dir = Deno.makeTempDirSync();
+    const engine = await openLevelEngine(dir);
+    try {
+      await ensureFormat(engine);
+      const random = seeded("long");
+      const rows = Array.from({ length: 4000 }, (_, i) => [keyOf(i), randomBytes(random, i % 900)]);
+      await engine.write(WriteBatch.from(rows.map(([key, value]) => ({ key, value }))));
+      await engine.flush();
+      for (const seeks of [false, true, true]) {
+        const budget = {
+          leftBytes: 64 * 1024,
+          extend: () => budget.leftBytes = Infinity,
+          spend: (bytes) => (budget.leftBytes -= bytes) < 0 && budget.extend(),
+        };
+        const iterator = engine.range({ gte: ALL.from, lt: ALL.to, budget });
+        for (let at = 0; at < rows.length;) {
+          const count = 1 + random.below(400);
+          assert.deepEqual(await iterator.next(count), rows.slice(at, at += count));
+          if (seeks) iterator.seek(keyOf(at += random.below(50)));
+        }
+        await iterator.close();
+        assert.equal(rowsIn(engine.cachedPages({ ...ALL, count: 1000 }, BUDGET)).length, 1000);
+      }
+    } finally {
+      await engine.close();
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+);
