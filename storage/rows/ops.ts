@@ -20,7 +20,7 @@ import { isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
 import { SpaceNeed } from "../../src/redis/evaluator/values/disk_space.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./redis/structure_write.ts";
-import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
+import { hashKeysOf, precheckStep, reportedKeysOf, takeStep } from "./transaction_steps.ts";
 import type { RowLayout, WriteContext } from "./write_context.ts";
 import type { OpOf, TransactionStep, WriteOp } from "./write_op.ts";
 import { REDIS_LAYOUT } from "./redis/row_layout.ts";
@@ -148,7 +148,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
   transaction: {
     keys: ({ step }) => hashKeysOf(step).map((hashKey) => encodeKey(hashKey, EMPTY, slab)),
     isBlocked: never,
-    reads: none,
+    reads: ({ step }) => reportedKeysOf(step),
     creates: ({ step }) => createdBy(step),
     isUserWrite: ({ step }) => step.kind === "lock" || step.kind === "commit",
     freesSpace: ({ step }) => !("parts" in step) || step.parts.every(onlyDeletes),

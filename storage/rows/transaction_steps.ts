@@ -12,6 +12,7 @@ import { CHECK_TYPES } from "../../src/schema/messages/client_rpc.ts";
 import {
   type LockedRow,
   lockedRows,
+  REPORTS_EXISTENCE,
   type TransactionName,
   type TransactionPart,
   type TransactionResult,
@@ -51,6 +52,17 @@ export function hashKeysOf(step: TransactionStep): readonly Uint8Array[] {
     case "shed":
       return [];
   }
+}
+
+/** The raw keys whose existence a step reports. Its client has not read them, so they may be on disk. */
+export function reportedKeysOf(step: TransactionStep): readonly Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  for (const { hashKey, checks } of "parts" in step ? step.parts : []) {
+    for (const { type, sortKey } of checks) {
+      if (type === REPORTS_EXISTENCE) keys.push(encodeKey(hashKey, sortKey, slab));
+    }
+  }
+  return keys;
 }
 
 /** Appends the effects of a step. */
@@ -93,17 +105,6 @@ const DONE: Translation = {
   result: encode(transactionResult, { state: "done", part: 0, index: 0, values: [] }).slice(),
 };
 
-function valuesOf(
-  parts: readonly TransactionPart[],
-  rows: WriteContext,
-): TransactionResult["values"] {
-  const values: TransactionResult["values"] = [];
-  for (const { hashKey, reads } of parts) {
-    for (const sortKey of reads) values.push(rows.value(encodeKey(hashKey, sortKey, slab)));
-  }
-  return values;
-}
-
 function lock(
   { parts, name, user, voters = [], since, extraMs = 0 }: Of<"lock">,
   locks: Locks,
@@ -123,9 +124,9 @@ function lock(
     if (isClaimed || locks.isReserved(keys, name)) return answer("locked");
     if (locks.isFull) return answer("full");
   }
-  const plans = plansOf(parts, rows);
+  const values: TransactionResult["values"] = [];
+  const plans = plansOf(parts, rows, values);
   if (!Array.isArray(plans)) return plans;
-  const values = valuesOf(parts, rows);
   const value = encode(lockedRows, { rows: plans[0]!.rows, others: plans.slice(1) });
   // Settling a lock cannot be refused, so its size is checked now.
   const bytes = Math.max(value.length, transactionBytes(parts)) + replacedBytes(plans, rows);
@@ -177,23 +178,24 @@ function commit(
   if (lockedAt >= 0) return answer("locked", lockedAt);
   if (parties.length > 0 && locks.isDraining) return answer("locked");
   if (parties.length > 0 && locks.isFull) return answer("full");
-  const plans = plansOf(parts, rows);
+  const values: TransactionResult["values"] = [];
+  const plans = plansOf(parts, rows, values);
   if (!Array.isArray(plans)) return plans;
-  const values = valuesOf(parts, rows);
   for (const plan of plans) change(plan, rows);
   if (parties.length > 0) locks.open(name, parties, rows.timestampUs);
   return answer("done", 0, 0, values);
 }
 
-/** The changes of all parts, or the response for the first part that fails. */
+/** The changes of all parts, or the response for the first part that fails. @param values Receives those of the result. */
 function plansOf(
   parts: readonly TransactionPart[],
   rows: WriteContext,
+  values: TransactionResult["values"],
 ): KeyChanges[] | Translation {
   const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
     if (rows.state.layout.waitsForHold(part, rows)) return KEY_BUSY;
-    const plan = planOf(part, rows);
+    const plan = planOf(part, rows, values);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);
   }
@@ -260,11 +262,19 @@ interface Refused {
 }
 
 function planOf(
-  { hashKey, checks, changes }: TransactionPart,
+  { hashKey, checks, changes, reads }: TransactionPart,
   rows: WriteContext,
+  values: TransactionResult["values"],
 ): KeyChanges | Refused {
+  let absent: Set<string> | undefined;
   for (const [index, { sortKey, type, operand }] of checks.entries()) {
     const key = encodeKey(hashKey, sortKey, slab);
+    if (type === REPORTS_EXISTENCE) {
+      const isAbsent = rows.hasVersion(key, 0);
+      values.push(isAbsent ? undefined : EMPTY);
+      if (isAbsent) (absent ??= new Set()).add(latin(sortKey));
+      continue;
+    }
     if (type === WRITTEN_AT) {
       const version = versionInOperand(operand);
       if (version !== undefined && rows.hasVersion(key, version)) continue;
@@ -293,7 +303,12 @@ function planOf(
     if (at < 0) positions?.push(hash);
     after[at < 0 ? after.length : at] = row;
   }
-  return { hashKey, rows: after };
+  for (const sortKey of reads) values.push(rows.value(encodeKey(hashKey, sortKey, slab)));
+  if (absent === undefined) return { hashKey, rows: after };
+  return {
+    hashKey,
+    rows: after.filter((row) => !row.isRemoved || !absent.has(latin(row.sortKey))),
+  };
 }
 
 /**

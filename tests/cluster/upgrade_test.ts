@@ -38,6 +38,7 @@ async function gatewayRound(redis, name: string, n: number): Promise<void> {
   assert.deepEqual(replies, [+(n < 3), n, n, Math.min(n + 1, 3)].map((reply) => [null, reply]));
   await redis.mset(keys.flatMap((key) => [key, n]));
   assert.deepEqual(await redis.mget(keys), all(`${n}`));
+  assert.equal(await redis.del(...keys.slice(1), `${name}:absent`), keys.length - 1);
 }
 
 /** Repeats rounds until it is disposed of, or one fails. */

@@ -1,12 +1,14 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
+import { assert } from "../../base/assert.ts";
 import { sleep } from "../../base/async.ts";
 import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, hasCode, StoreError } from "../../base/errors.ts";
 import { threadEvaluations } from "../../runtime/long_evaluations.ts";
 import {
   isSameVersion,
+  REPORTS_EXISTENCE,
   SMALL_TRANSACTION_KEYS_MAX,
   type TransactionPart,
   versionOperand,
@@ -18,6 +20,7 @@ import {
   type ChangedRow,
   checkKeys,
   evaluateFetched,
+  type Evaluation,
   FetchedKey,
   FetchedRows,
 } from "../../redis/evaluator/evaluation/fetched_rows.ts";
@@ -32,12 +35,13 @@ import { threadMemory } from "../../runtime/thread_memory.ts";
 import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows, nextHoldMs, type RowQuery } from "./row_fetch.ts";
 import { FIRST_ROWS } from "./row_pages.ts";
-import { accessOf, type TableAccess } from "./table_access.ts";
+import { accessOf, onlyCountsKeys, type TableAccess } from "./table_access.ts";
+import { recordsEvents } from "../../redis/evaluator/view/event_recorder.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraTimeoutMs } from "../transactions/groups.ts";
 import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
-import type { Timing, Transactor } from "../transactions/transactor.ts";
+import type { Outcome, Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import { type SnapshotClient, TableSnapshot } from "./table_snapshot.ts";
 import { needsPaging } from "../../redis/evaluator/view/row_budget.ts";
@@ -155,6 +159,10 @@ interface Try extends Timing {
   reads: number;
   /** Shared by all tries. It is turned off if the rows that were read ahead may have exceeded a limit. */
   readonly readAhead: { isOn: boolean };
+  /** Shared by all tries. While it is on, the keys are assumed to exist instead of being read, and the commit reports which do. */
+  readonly assuming: { isOn: boolean };
+  /** The number of keys, if the last read has found all of them as an earlier one did. */
+  confirmedKeys: number;
   /** The keys are locked for these commands: what they read does not wait for that. */
   readonly isHeld: boolean;
   /** Whether keys are locked also in the tables that are only read. Otherwise they are read again while the others are locked. */
@@ -170,6 +178,8 @@ type TryState = Pick<
   Try,
   | "seed"
   | "readAhead"
+  | "assuming"
+  | "confirmedKeys"
   | "rows"
   | "tries"
   | "isHeld"
@@ -224,6 +234,8 @@ function mayBeLimit(error: unknown): boolean {
 interface Evaluated {
   readonly replies: readonly Reply[];
   readonly changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>;
+  /** Evaluates them again, on the current rows. */
+  readonly evaluate: () => Evaluation;
 }
 
 /** See the file comment. */
@@ -298,6 +310,8 @@ export class ApartCommands {
   async #retry(same: Omit<Try, keyof TryState>): Promise<readonly Reply[] | undefined> {
     const seed = toHex(crypto.getRandomValues(new Uint8Array(16)));
     const readAhead = { isOn: true };
+    const isAlone = same.watched.length === 0 && same.tables.all.length === 1;
+    const assuming = { isOn: isAlone && onlyCountsKeys(same.calls) };
     const isTracked = (same.named.length <= TRACKED_KEYS_MAX && !same.triesOnce) || !isWrite(same);
     let touched: readonly FetchedKey[] = [];
     let workMs = 0;
@@ -322,6 +336,8 @@ export class ApartCommands {
         ...same,
         seed,
         readAhead,
+        assuming,
+        confirmedKeys: 0,
         rows,
         tries,
         isHeld,
@@ -384,7 +400,26 @@ export class ApartCommands {
   async #try(own: Try): Promise<readonly Reply[] | undefined | typeof CONFLICT> {
     const done = await this.#evaluate(own);
     if (done === undefined || done === CONFLICT) return done;
+    if (own.assuming.isOn) return await this.#storeAssumed(own, done);
     return await this.#store(own, done.changed) ? done.replies : CONFLICT;
+  }
+
+  /** Commits what the commands do if all keys exist, and then evaluates their replies with the keys that did. */
+  async #storeAssumed(own: Try, done: Evaluated): Promise<readonly Reply[] | typeof CONFLICT> {
+    const parts = Array.from(done.changed, ([key, rows]) => partOf(own, key, rows));
+    for (const { part } of parts) part.checks.push(HEAD_EXISTENCE);
+    if (parts.length === 0) return done.replies;
+    const outcome = await this.#commit(own, parts).catch((error) => {
+      // During a rolling upgrade, a server may not know this check yet.
+      if (!hasCode(error, Err.INVALID_ARGUMENT) || error.outcome !== "not done") throw error;
+      own.assuming.isOn = false;
+    });
+    if (outcome === undefined) return CONFLICT;
+    if (outcome.absent!.length === 0) return done.replies;
+    for (const hashKey of outcome.absent!) own.rows.key(hashKey).assume(false);
+    const result = done.evaluate();
+    assert("replies" in result, "Commands that only count keys have read other rows");
+    return result.replies;
   }
 
   /**
@@ -446,6 +481,9 @@ export class ApartCommands {
     }
     if (first.size > 0 && !await this.#read(own, first)) return CONFLICT;
     if (!watched.every((watch, i) => isAsWatched(seen[i]!, watch))) return undefined;
+    // A keyspace event is a row, which only a key that exists gets.
+    own.assuming.isOn &&= !recordsEvents(this.#facts.get(tables.all[0]!)!.rules);
+    if (own.assuming.isOn) { for (const hashKey of own.named) rows.key(hashKey).assume(true); }
     // An evaluation without the heads would only find that it needs them.
     if (calls.some(needsHead) && !await this.#read(own, this.#withHeads(own, new Map()))) {
       return CONFLICT;
@@ -473,7 +511,9 @@ export class ApartCommands {
       const result = rows.bytes < LONG_READ_BYTES
         ? evaluate()
         : await threadEvaluations.run(evaluate);
-      if ("replies" in result) return result;
+      if ("replies" in result) {
+        return { replies: result.replies, changed: result.changed, evaluate };
+      }
       const isSame = await this.#read(own, this.#withHeads(own, result.wanted)).catch((error) => {
         if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
         // Only the rows that the commands need count toward the limits, so they start again with those.
@@ -514,6 +554,10 @@ export class ApartCommands {
         tracksAbsence,
       };
     });
+    const isRepeated = queries.every(({ key, others }) =>
+      key.version !== undefined && others.every((sortKey) => key.others.has(latin(sortKey)))
+    );
+    own.confirmedKeys = isRepeated ? queries.length : 0;
     let isSame = true;
     own.reads += await fetchRows(this.#transactor, queries, {
       deadline: () => own.deadline + extra.ms,
@@ -566,7 +610,8 @@ export class ApartCommands {
     const { tables, rows } = own;
     const touched = rows.keys.filter((key) => key.version !== undefined || changed.has(key));
     if (changed.size > 0 || (!own.tracksAbsence && touched.length > 0)) {
-      return await this.#commit(own, touched.map((key) => partOf(own, key, changed.get(key))));
+      const parts = touched.map((key) => partOf(own, key, changed.get(key)));
+      return await this.#commit(own, parts) !== undefined;
     }
     // A user who may only read is told so, also if there was nothing to change.
     const written = own.calls.filter(isWriteCall).map(({ table = tables.all[0]! }) => table);
@@ -574,26 +619,29 @@ export class ApartCommands {
       if (this.#transactor.now() - (this.#wroteAt.get(table) ?? -Infinity) < FACTS_MS) continue;
       await this.#commit(own, [partOf(own, new FetchedKey(anyKeyOf(own, table)))]);
     }
-    // What was read with one request stood together.
-    return own.reads < 2 || await this.#read(own, new Map(rows.keys.map((key) => [key, NOTHING])));
+    // Rows held together if one request has read them, or between two rounds of requests that found the same versions.
+    if (own.reads < 2 || own.confirmedKeys === rows.keys.length) return true;
+    return await this.#read(own, new Map(rows.keys.map((key) => [key, NOTHING])));
   }
 
-  async #commit(own: Try, parts: readonly TablePart[]): Promise<boolean> {
+  /** @returns `undefined` after a conflict. */
+  async #commit(own: Try, parts: readonly TablePart[]): Promise<Outcome | undefined> {
     try {
-      const { state } = await this.#transactor.commit(parts, timingOf(own), own.tries);
+      const outcome = await this.#transactor.commit(parts, timingOf(own), own.tries);
       const now = this.#transactor.now();
       for (const table of new Set(parts.map(({ table }) => table))) this.#wroteAt.set(table, now);
-      return state === "done";
+      return outcome.state === "done" ? outcome : undefined;
     } catch (error) {
       // The table was split meanwhile.
       const isElsewhere = error instanceof StoreError && error.outcome === "not done" &&
         error.code === Err.PARENT_PARTITION_MISUSED;
-      if (isElsewhere) return false;
+      if (isElsewhere) return undefined;
       throw error;
     }
   }
 }
 
+const HEAD_EXISTENCE = { sortKey: EMPTY, type: REPORTS_EXISTENCE, operand: EMPTY };
 const NOTHING: WantedRows = { single: [], ranges: [] };
 const HEAD: WantedRows = { single: [new Uint8Array(0)], ranges: [] };
 

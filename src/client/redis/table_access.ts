@@ -26,8 +26,20 @@ const IGNORING_VALUES: ReadonlySet<string> = new Set([
 ]);
 const READING_OPTIONS: ReadonlySet<string> = new Set(["GET", "KEEPTTL", "IFEQ"]);
 
-function ignoresValues({ name: fullName, args }: TableCall): boolean {
-  const name = IGNORING_VALUES.has(fullName) ? fullName : splitName(fullName)?.name ?? "";
+/** The name of one of these commands without its database. */
+function plainName({ name }: TableCall): string {
+  return IGNORING_VALUES.has(name) ? name : splitName(name)?.name ?? "";
+}
+
+/** Whether the commands leave the same rows whichever keys exist, and only the replies of some of them depend on that. */
+export function onlyCountsKeys(calls: readonly TableCall[]): boolean {
+  const names = calls.map((call) => call.adds === undefined ? plainName(call) : "");
+  const deletes = (name: string): boolean => name === "del" || name === "unlink";
+  return names.some(deletes) && names.every((name) => deletes(name) || name === "mset");
+}
+
+function ignoresValues(call: TableCall): boolean {
+  const [name, { args }] = [plainName(call), call];
   if (name !== "set") return IGNORING_VALUES.has(name);
   return !args.some((arg, i) => i >= 2 && READING_OPTIONS.has(wordOf(arg)));
 }

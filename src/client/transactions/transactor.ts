@@ -5,11 +5,12 @@ import { sleep } from "../../base/async.ts";
 import { EMPTY, toHex, utf8 } from "../../base/bytes.ts";
 import { backoffMs } from "../../base/clock.ts";
 import { Err, hasCode, StoreError } from "../../base/errors.ts";
-import type {
-  LockWait,
-  TransactionName,
-  TransactionPart,
-  TransactionResult,
+import {
+  type LockWait,
+  REPORTS_EXISTENCE,
+  type TransactionName,
+  type TransactionPart,
+  type TransactionResult,
 } from "../../schema/messages/transaction_records.ts";
 import { isSmallTransaction, transactionBytes } from "../../schema/messages/write_size.ts";
 import { tableOf } from "../../base/ids.ts";
@@ -109,6 +110,8 @@ interface Attempt extends CommitHooks {
   readonly reserved: Reserved[];
   /** The server that was last asked to lock each group, by ID. */
   readonly servers: Map<string, string>;
+  /** See {@link Outcome}. */
+  readonly absent: Uint8Array[];
 }
 
 type StepCall = Call<object, unknown, TransactionResult>;
@@ -119,7 +122,11 @@ interface Reserved {
 }
 
 /** The result of an attempt. For "failed" and "invalid", `part` and `index` name the check or change that caused it. */
-export type Outcome = Pick<TransactionResult, "state" | "index"> & { readonly part?: TablePart };
+export interface Outcome extends Pick<TransactionResult, "state" | "index"> {
+  readonly part?: TablePart;
+  /** The hash keys in which a check of type {@link REPORTS_EXISTENCE} has found no row. */
+  readonly absent?: readonly Uint8Array[];
+}
 
 /** Hash keys of one partition, by the routes that say so. */
 export type Partition = Pick<Group, "table" | "map" | "index">;
@@ -238,7 +245,13 @@ export class Transactor {
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);
       const commit = new Commit(groups, { mark, deadline, attempt, locksFirst });
       const state = { commit, extraMs: 2 * extraMs, wait, bytesMax, signal };
-      return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
+      return await this.#drive({
+        ...hooks,
+        ...state,
+        reserved: [],
+        servers: new Map(),
+        absent: [],
+      });
     } catch (error) {
       if (!isInterrupted(error) || signal?.aborted === true || this.now() >= deadline) throw error;
       return { state: "locked", index: 0 };
@@ -256,7 +269,7 @@ export class Transactor {
         for (const { call } of attempt.reserved) this.#executor.cancel(call);
         if (action.kind === "fail") throw action.error;
         const { state, index, part: group, member = 0 } = action.outcome;
-        if (group === undefined) return { state, index };
+        if (group === undefined) return { state, index, absent: attempt.absent };
         return { state, index, part: { table: group.table, part: group.parts[member]! } };
       }
       event = await this.#perform(attempt, action).catch((error) => ({ kind: "error", error }));
@@ -284,7 +297,10 @@ export class Transactor {
           const call = this.#lock(attempt, one);
           return this.#respond(call).finally(() => servers.set(one.id, call.address));
         });
-        return { kind: "prepared", responses: await Promise.all(responses) };
+        return {
+          kind: "prepared",
+          responses: noteAbsent(attempt, action.parts, await Promise.all(responses)),
+        };
       }
       case "build":
         return await this.#build(attempt);
@@ -298,7 +314,10 @@ export class Transactor {
           this.#executor.goOn(call);
           return response;
         });
-        return { kind: "responded", responses: await Promise.all(responses) };
+        return {
+          kind: "responded",
+          responses: noteAbsent(attempt, commit.parts, await Promise.all(responses)),
+        };
       }
     }
   }
@@ -447,6 +466,25 @@ export class Transactor {
     call.isOrdered = false;
     return call;
   }
+}
+
+/** Fills {@link Attempt.absent} from the responses to the first of some groups, and returns them. */
+function noteAbsent(
+  { absent }: Attempt,
+  groups: readonly Group[],
+  responses: Response[],
+): Response[] {
+  for (const [i, response] of responses.entries()) {
+    if (response instanceof Error || response.values.length === 0) continue;
+    let at = 0;
+    for (const { hashKey, checks, reads } of groups[i]!.parts) {
+      for (const { type } of checks) {
+        if (type === REPORTS_EXISTENCE && response.values[at++] === undefined) absent.push(hashKey);
+      }
+      at += reads.length;
+    }
+  }
+  return responses;
 }
 
 /** From 0, below 1. */

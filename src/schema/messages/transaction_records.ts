@@ -56,6 +56,12 @@ export type TransactionVoter = Of<typeof transactionVoter>;
  */
 export const WRITTEN_AT = 128;
 
+/**
+ * Type of a check that always holds. The step's result gets an empty value if the row exists, and none otherwise. A row that does
+ * not exist is not removed, so change feeds see nothing of it.
+ */
+export const REPORTS_EXISTENCE = 129;
+
 /** Versions from here on describe a key that does not exist (storage/rows/absent_keys.ts). No timestamp is this high. */
 export const ABSENT_VERSION_MIN = 2 ** 52;
 
@@ -85,7 +91,7 @@ export const transactionPart = struct({
   checks: list(
     struct({
       sortKey: bytes,
-      /** Index into CHECK_TYPES (client_rpc.ts), or {@link WRITTEN_AT}. */
+      /** Index into CHECK_TYPES (client_rpc.ts), {@link WRITTEN_AT} or {@link REPORTS_EXISTENCE}. */
       type: u8,
       operand: bytes,
     }),
@@ -126,7 +132,7 @@ export const transactionResult = messageField({
   /** Which of the parts, and which of its checks or changes. */
   part: u32,
   index: u32,
-  /** What was to be read, of all parts. */
+  /** For each part, the results of its checks of type {@link REPORTS_EXISTENCE}, and then of its reads. */
   values: list(optional(bytes), 100_000),
 }, "generated");
 export type TransactionResult = Of<typeof transactionResult>;

@@ -5,6 +5,7 @@ import { DATA_RIGHTS } from "../access.ts";
 import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
 import {
   lockWait,
+  REPORTS_EXISTENCE,
   TRANSACTION_KEYS_MAX,
   transactionName,
   type TransactionPart,
@@ -19,13 +20,15 @@ import { defineRpc } from "./rpc.ts";
 const BLIND = "A transaction that only sets and deletes rows needs only `write`";
 
 /**
- * The permissions that a step needs. A step whose result reveals no stored value needs only `write`. It may check the version of
- * a Redis key, because DEL has to count the keys that exist.
+ * The permissions that a step needs. A step whose result reveals no stored value needs only `write`. It may check the version or
+ * the existence of a Redis key, because DEL has to count the keys that exist.
  */
 export function transactionRights(parts: readonly TransactionPart[]): number {
   const isBlind = parts.every(({ checks, reads, changes }) =>
     reads.length === 0 &&
-    checks.every(({ type, sortKey }) => type === WRITTEN_AT && sortKey.length === 0) &&
+    checks.every(({ type, sortKey }) =>
+      (type === WRITTEN_AT || type === REPORTS_EXISTENCE) && sortKey.length === 0
+    ) &&
     changes.every(({ kind }) => kind !== "incr")
   );
   return isBlind && parts.length > 0 ? DATA_RIGHTS.write : TransactionCommit.rights;

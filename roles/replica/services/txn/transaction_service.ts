@@ -31,6 +31,7 @@ import {
 } from "../../../../src/schema/messages/write_size.ts";
 import {
   type LockWait,
+  REPORTS_EXISTENCE,
   type TransactionPart,
   type TransactionResult,
   transactionResult,
@@ -268,9 +269,9 @@ function partProblem({ hashKey, checks, changes }: TransactionPart): string | un
   if (hashKey.length > HASH_KEY_BYTES_MAX) {
     return `A hash key is longer than ${HASH_KEY_BYTES_MAX} bytes`;
   }
-  if (checks.some(({ type }) => type >= CHECK_TYPES.length && type !== WRITTEN_AT)) {
-    return "A check has an unknown type";
-  }
+  const isKnown = (type: number): boolean =>
+    type < CHECK_TYPES.length || type === WRITTEN_AT || type === REPORTS_EXISTENCE;
+  if (!checks.every(({ type }) => isKnown(type))) return "A check has an unknown type";
   const isOdd = changes.some(({ kind, expireTs }) =>
     expireTs > EXPIRE_TS_MAX || expireTs < (kind === "incr" ? -1 : 0)
   );

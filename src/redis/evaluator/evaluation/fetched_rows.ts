@@ -38,6 +38,7 @@ import {
 import { type Entry, type KnownRows, positionOf, type RowRange } from "../../../schema/row_span.ts";
 import type { Reply } from "../values/reply.ts";
 import type { FoundRows, WantedRows } from "../commands/stored_rows.ts";
+import { entriesOf, RowPage } from "../../../schema/row_page.ts";
 import { ReadView } from "../../../schema/read_view.ts";
 import { WriteBatch } from "../../../schema/write_batch.ts";
 import type { RowSource } from "../view/row_source.ts";
@@ -74,15 +75,43 @@ export function checkKeys(count: number, limits: Limits): void {
   }
 }
 
-/** The members of all sets share this value. */
+/** An empty value without a TTL. */
 const STORED_EMPTY = encodeValue(EMPTY, 0, 0);
 
 type WantedRange = WantedRows["ranges"][number];
 
 /** The first rows of a range. If they are fewer than the `count` that was requested, there are no more. */
-interface ReadRange {
-  readonly count: number;
-  readonly rows: readonly Entry[];
+class ReadRange {
+  readonly page: RowPage;
+  #rows: readonly Entry[] | undefined;
+
+  constructor(readonly count: number, hashKey: Uint8Array, found: FoundRows["ranges"][number]) {
+    const prefix = encodeKey(hashKey, EMPTY, slab);
+    let size = found.length * (prefix.length + VALUE_HEADER_BYTES);
+    for (const { sortKey, value } of found) size += sortKey.length + value.length;
+    const bytes = slab.take(size);
+    const offsets: number[] = [];
+    let at = 0;
+    for (const { sortKey, value } of found) {
+      bytes.set(prefix, at);
+      bytes.set(sortKey, at + prefix.length);
+      const valueAt = at + prefix.length + sortKey.length;
+      // A header of zeros stands for a row without a TTL.
+      if (value.length > 0) bytes.set(value, valueAt + VALUE_HEADER_BYTES);
+      offsets.push(at, valueAt, valueAt, at = valueAt + VALUE_HEADER_BYTES + value.length);
+    }
+    this.page = new RowPage(bytes, bytes, offsets);
+  }
+
+  /** The rows as objects, for a merge with changes. */
+  get rows(): readonly Entry[] {
+    return this.#rows ??= entriesOf(this.page);
+  }
+
+  /** Whether it has the first `count` rows of its range. */
+  covers(count: number): boolean {
+    return this.count >= count || this.page.length < this.count;
+  }
 }
 
 function rangeName({ from, to, isReverse }: WantedRange): string {
@@ -181,6 +210,11 @@ export class FetchedKey {
     return isSame;
   }
 
+  /** Gives it a head that shows only whether it exists. */
+  assume(exists: boolean): void {
+    (this.#rows ??= new Map()).set("", exists ? STORED_EMPTY : undefined);
+  }
+
   take({ single, ranges }: WantedRows, found: Pick<FoundRows, "single" | "ranges">): void {
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
@@ -190,13 +224,10 @@ export class FetchedKey {
       );
     }
     for (const [i, range] of ranges.entries()) {
-      const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
-        const stored = value.length === 0 ? STORED_EMPTY : encodeValue(value, 0, 0, 0, slab);
-        return [encodeKey(this.hashKey, sortKey, slab), stored];
-      });
       // A widened range may have the same bounds as one of which only the first rows are wanted.
       if (range.count < (this.range(range)?.count ?? 0)) continue;
-      (this.#ranges ??= new Map()).set(rangeName(range), { count: range.count, rows });
+      const read = new ReadRange(range.count, this.hashKey, found.ranges[i]!);
+      (this.#ranges ??= new Map()).set(rangeName(range), read);
     }
     this.#fetchedEnclosing = this.#enclosing.length;
   }
@@ -211,7 +242,7 @@ export class FetchedKey {
     return this.#enclosing.filter((outer) => encloses(outer, wanted)).map((outer) =>
       this.range(outer)
     )
-      .find((read) => read !== undefined && read.rows.length < read.count)?.rows;
+      .find((read) => read !== undefined && read.page.length < read.count)?.rows;
   }
 
   /**
@@ -417,6 +448,7 @@ class TransactionSource implements RowSource {
   readonly #batch: WriteBatch;
   /** The names of the rows in {@link wanted}. */
   readonly #requested = new Map<FetchedKey, Set<string>>();
+  readonly #served = new Set<ReadRange>();
   readonly #requestedRanges = new Map<string, { count: number }>();
   /** By savepoint, the size of the transaction, which counts only the newest version of each row. */
   readonly #sizes = [0];
@@ -479,6 +511,17 @@ class TransactionSource implements RowSource {
     return this.view.get(key);
   }
 
+  /** Serves the first read of a fetched range while nothing has changed. Further reads are cheaper from the view, which keeps them. */
+  pages({ from, to, reverse, count }: RowRange): readonly RowPage[] | undefined {
+    if (this.#batch.count > 0) return undefined;
+    const { owner, sortKey } = this.#locate(from);
+    const upper = to.subarray(2 + owner.hashKey.length);
+    const known = owner.range({ from: sortKey, to: upper, isReverse: reverse, count });
+    if (!known?.covers(count) || known.page.length > count || this.#served.has(known)) return;
+    this.#served.add(known);
+    return [known.page];
+  }
+
   /** A range is fetched again from its start, with more rows each time. */
   #find({ from, to, reverse, count: asked }: RowRange): KnownRows {
     const { limits } = this.#rows.memory;
@@ -487,9 +530,7 @@ class TransactionSource implements RowSource {
     const upper = new Uint8Array(decodeKey(to)!.sortKey);
     const wanted = { from: new Uint8Array(sortKey), to: upper, isReverse: reverse, count };
     const known = owner.range(wanted);
-    if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
-      return { rows: known.rows.slice(0, count), edge: undefined };
-    }
+    if (known?.covers(count)) return { rows: known.rows.slice(0, count), edge: undefined };
     const outer = isWholeForward(wanted, limits) ? owner.enclosingRows(wanted) : undefined;
     if (outer !== undefined) {
       return { rows: outer.slice(positionOf(outer, from), positionOf(outer, to)), edge: undefined };

@@ -8,6 +8,7 @@ import type { TransactionStep, WriteOp } from "../../../../storage/rows/write_op
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { encodeKey, nextHashKey } from "../../../../src/schema/key_format.ts";
 import {
+  REPORTS_EXISTENCE,
   type TransactionName,
   type TransactionPart,
   transactionResult,
@@ -495,4 +496,15 @@ Deno.test("Locks whose changes exceed the cache are settled from their rows", ()
     partition.step({ kind: "settle", hashKey: utf8(value[0]), name: nameOf(i), isCommitted: true });
     assert.equal(partition.get(value[0]), value);
   });
+});
+
+Deno.test("A step reports which rows exist, and logs no removal of an absent one", () => {
+  const partition = new Partition();
+  partition.set("a", "5");
+  const checks = [{ sortKey: utf8("s"), type: REPORTS_EXISTENCE, operand: EMPTY }];
+  const parts = ["b", "a"].map((key) => ({ ...partOf(key, [change("remove", "s")]), checks }));
+  const step = { kind: "commit", parts, parties: [], name: nameOf(1) };
+  const { result, ops } = partition.write({ kind: "transaction", step });
+  assert.deepEqual(decode(transactionResult, result, "result").values, [undefined, EMPTY]);
+  assert.deepEqual(ops.map(({ key }) => key), [encodeKey(utf8("a"), utf8("s"))]);
 });
