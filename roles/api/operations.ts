@@ -65,6 +65,8 @@ export interface Listener {
   progress(text: string): void;
   /** What the result does not tell although it matters. */
   note(text: string): void;
+  /** The result has grown by this many bytes. It may throw to end the operation. */
+  readonly grown?: ((bytes: number) => void) | undefined;
 }
 
 /** How an operation ended. */
@@ -315,6 +317,7 @@ class Result implements Output {
   #reserve(bytes: number): void {
     this.#size += bytes;
     if (this.#size > RESULT_BYTES_MAX) throw new Error(TOO_LARGE);
+    this.#listener.grown?.(bytes);
   }
 }
 

@@ -31,12 +31,13 @@ function percentDecoded(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(latin1, "latin1"));
 }
 
-/** The object of a body; none is an empty one. @throws {Refused} */
+/** The object of a body; none is an empty one. @param onBytes Sees each part that arrives, and may throw. @throws {Refused} */
 export async function readBody(
   request: Request,
-  bytesMax: number = BODY_BYTES_MAX,
+  { bytesMax = BODY_BYTES_MAX, onBytes }: { bytesMax?: number; onBytes?: (bytes: number) => void } =
+    {},
 ): Promise<Record<string, unknown>> {
-  const text = await textOf(request, bytesMax);
+  const text = await textOf(request, bytesMax, onBytes);
   if (text.trim() === "") return {};
   // A form of any page can send other types without asking.
   const type = request.headers.get("content-type") ?? "";
@@ -56,7 +57,11 @@ export async function readBody(
 }
 
 /** A body may come without its length. */
-async function textOf(request: Request, bytesMax: number): Promise<string> {
+async function textOf(
+  request: Request,
+  bytesMax: number,
+  onBytes?: (bytes: number) => void,
+): Promise<string> {
   const parts: Uint8Array[] = [];
   let length = Number(request.headers.get("content-length") ?? 0);
   const check = () => {
@@ -69,6 +74,7 @@ async function textOf(request: Request, bytesMax: number): Promise<string> {
   for await (const part of request.body ?? []) {
     length += part.length;
     check();
+    onBytes?.(part.length);
     parts.push(part);
   }
   try {

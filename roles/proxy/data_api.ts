@@ -1,7 +1,9 @@
 // The row operations of /api/v1 on a proxy. Each runs within its request: the proxy keeps no tasks, so any proxy can serve any
 // request. docs/develop/http.md.
 
+import { MemoryAccount } from "../../src/base/memory_budget.ts";
 import type { Logger } from "../../src/observe/logger.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { describeDataApi } from "../api/openapi.ts";
 import {
   DATA_OPERATIONS,
@@ -30,6 +32,7 @@ import type { Visit } from "../server/http/gate.ts";
 import type { Answer } from "../server/http/route.ts";
 import { API_PATH } from "../server/http/routes.ts";
 import { UsageProblem } from "../shell/words.ts";
+import { HeldMemory } from "./held_memory.ts";
 import { asking, type HttpUser, type UserClients } from "./user_clients.ts";
 
 /** The time for one call of the client, in ms. It outlasts a failover. */
@@ -42,6 +45,8 @@ export class DataApi {
   readonly #clients: UserClients;
   readonly #version: string;
   readonly #logger: Logger;
+  /** A proxy has no scripts or caches, which leaves this much for bodies and results. */
+  readonly #memory = new MemoryAccount(2 * threadMemory.accounts.requests.limitBytes);
 
   constructor(clients: UserClients, version: string, logger: Logger) {
     this.#clients = clients;
@@ -76,7 +81,10 @@ export class DataApi {
     operation: Operation,
     user: HttpUser,
   ): Promise<Answer> {
-    const body = request.method === "POST" ? await readBody(request) : {};
+    using held = new HeldMemory(this.#memory);
+    const body = request.method === "POST" ? await readBody(request, { onBytes: held.add }) : {};
+    // A change that has been made is not refused because of its result.
+    const grown = operation.command.changes === true ? undefined : held.add;
     const notes: string[] = [];
     const startedAt = Date.now();
     const viewOf = (ending: ReturnType<typeof endingOf>): TaskView => ({
@@ -98,12 +106,13 @@ export class DataApi {
         meta: this.#clients.address,
         timeoutMs: TIMEOUT_MS,
         signal: caller?.gone ?? new AbortController().signal,
-        listener: { progress: () => {}, note: (text) => notes.push(text) },
+        listener: { progress: () => {}, note: (text) => notes.push(text), grown },
       };
       const question = await questionOf(operation, options);
       if (question !== undefined) return unconfirmed(question).answer;
       return { json: viewOf(endingOf(await runOperation(operation, options), undefined)) };
     } catch (thrown) {
+      if (thrown instanceof Refused) throw thrown;
       const error = explain(thrown, operation, this.#logger);
       return errorAnswer(error, viewOf(endingOf(undefined, error)));
     } finally {

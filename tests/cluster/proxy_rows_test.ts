@@ -273,3 +273,25 @@ Deno.test("64 Python threads write over HTTPS through a failover and without a m
     Deno.removeSync(dir, { recursive: true });
   }
 });
+
+Deno.test("A proxy refuses large requests while others hold its memory, and serves small ones", () =>
+  withCluster({ replicas: 1 }, async (cluster) => {
+    await cluster.createTable("mail", 1, 1);
+    await withProxy({ one: cluster.metas }, ["--memory-limit", "256MiB"], async ({ http }) => {
+      const [ask, row] = [caller(http), { ...ada, sort_key: "a" }];
+      const large = { ...row, value: "v".repeat(500_000) };
+      assert.equal((await ask("set", large)).status, 200);
+      const { readable, writable } = new TextEncoderStream();
+      const [writer, headers] = [writable.getWriter(), { "content-type": "application/json" }];
+      const slow = fetch(`${http}/api/v1/get`, { method: "POST", headers, body: readable });
+      await writer.write(" ".repeat(10_000_000));
+      await waitFor("a refusal", async () => (await ask("get", row)).error?.code === "BUSY");
+      const { status, error } = await ask("set", large);
+      assert.deepEqual([status, error.outcome], [503, "not done"]);
+      assert.equal((await ask("set", { ...row, sort_key: "b", value: "small" })).status, 200);
+      await writer.write(JSON.stringify(row));
+      await writer.close();
+      await (await slow).body.cancel();
+      assert.equal((await ask("get", row)).result, large.value);
+    });
+  }));

@@ -131,7 +131,9 @@ export class AdminApi {
   }
 
   async #logIn(visit: Visit): Promise<Answer> {
-    const { user, password, token } = await readBody(visit.request, STRANGER_BYTES_MAX);
+    const { user, password, token } = await readBody(visit.request, {
+      bytesMax: STRANGER_BYTES_MAX,
+    });
     const isUser = typeof user === "string" && typeof password === "string";
     if (!isUser && typeof token !== "string") {
       const expected = 'Expected {"user": "...", "password": "..."} or {"token": "..."}';
