@@ -576,7 +576,8 @@ function lacksSince({ lacksSince: told = Infinity, base = 0, at }: RestoreRecord
 /** Why the parts that are done do not give the requested time, if the restore must fail for that. */
 function shortfallOf(record: RestoreRecord): string | undefined {
   if (!record.isStrict) return undefined;
-  const end = lacksSince(record);
+  const lacks = lacksSince(record);
+  const end = record.isToEnd && lacks >= (record.transactions?.checkedFrom ?? 0) ? 0 : lacks;
   if (end === 0 && !record.transactions?.isUncertain) return undefined;
   const what = end === 0
     ? "The log archive does not show the outcome of every transaction at that time"

@@ -74,6 +74,8 @@ export interface RestoreRecord {
   readonly partitionBytes?: number;
   /** It fails if the log archive turns out to end before `at`, or to leave a transaction undecided. */
   readonly isStrict?: boolean;
+  /** It restores the newest data, so an earlier end fails it only if that may divide a transaction. */
+  readonly isToEnd?: boolean;
   /** The ID of the first of the restores that replace their tables together (restore_group.ts). */
   readonly group?: number;
   /** Hex; none = all rows. */

@@ -81,6 +81,8 @@ interface Source {
   readonly known: Known | undefined;
   /** Of a restore to an exact time. */
   readonly cut?: RestoreCut;
+  /** See {@link Search}. */
+  readonly isToEnd?: boolean;
 }
 
 type ReadPoint = StoredPoint & { readonly record: BackupPoint };
@@ -300,11 +302,10 @@ export class RestoreSources {
     const { request, cluster, isLost = false, isToEnd } = search;
     const isFlushed = isLost || await this.#archiveNow(request, known);
     const found = await this.#reach(search, { known });
-    const allowInconsistent = request.allowInconsistent || isToEnd;
-    const source = { ...found, request: { ...request, allowInconsistent } };
+    const source = { ...found, isToEnd: isToEnd === true };
     if (request.work !== "restore" && request.work !== "read") return source;
     const { cut, endMs } = await this.#cut(found, cluster, known, { isFlushed, isLost });
-    if (endMs < request.untilMs && !allowInconsistent) {
+    if (endMs < request.untilMs && !request.allowInconsistent && !isToEnd) {
       const end = new Date(endMs).toISOString();
       refuseTime(
         `The log archive of "${request.table}" is complete only up to ${end}`,

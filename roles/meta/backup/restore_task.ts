@@ -474,6 +474,7 @@ export class RestoreTask implements LeaderTask {
       ...by && { by },
       ...lostTables && { isOfLostCluster: true },
       ...excluded && { excluded },
+      ...found.isToEnd && { isToEnd: true },
     };
     return newRun(this.#withAccess(record, source), source, mono, false);
   }

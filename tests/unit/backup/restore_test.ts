@@ -216,6 +216,7 @@ class World {
       bytesDone: 5 * asked,
       found: new RowBlock(),
       lacksSince: this.lacking.get(part.name) ?? 0,
+      undecided: 0,
     };
     onAnswer(this.run, part, node, {
       state,
@@ -465,6 +466,22 @@ Deno.test("A restore reports when it cannot guarantee whole transactions", () =>
   assert.equal(after({ undecided: 0, lacksSince: 4000 }), true, "it ends before what was examined");
   assert.equal(after({ undecided: 1 }), true);
   assert.equal(after({}), true, "an earlier server ignores the cut");
+});
+
+Deno.test("A restore of the newest data fails if its archive may divide a transaction", () => {
+  const stateWith = (lacksSince, more) => {
+    const world = new World({}, 9);
+    const cut = { ends: [], committed: [], aborted: [], checkedFrom: 5000, isUncertain: false };
+    const record = withCut({ ...world.stored, at: 9000, isStrict: true, ...more }, cut);
+    world.run.saved = world.run.record = world.stored = record;
+    world.lacking.set("3.1", lacksSince);
+    const { state, detail } = world.play();
+    return `${state} ${detail}`.trim();
+  };
+  assert.equal(stateWith(6000, { isToEnd: true }), "done");
+  assert.match(stateWith(4000, { isToEnd: true }), /^failed .*--allow_inconsistent/);
+  assert.equal(stateWith(4000, { isToEnd: true, isStrict: false }), "done");
+  assert.match(stateWith(6000, {}), /^failed .*complete only up to/);
 });
 
 Deno.test("A restore point that has a split parent without its child is refused", () => {
