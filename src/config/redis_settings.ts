@@ -71,8 +71,9 @@ export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
   }),
   redisMulti: choice(["strict", "ordered"], {
     default: "strict",
-    doc: "Handling of a MULTI transaction that cannot run atomically: strict rejects it, and " +
-      "ordered runs its commands one by one, so other clients may see a part of it",
+    doc: "Handling of a MULTI that cannot run atomically, and of an MSET, DEL or similar command " +
+      "that exceeds a transaction: strict rejects it, and ordered runs its commands or keys one " +
+      "by one, so other clients may see a part of it",
   }),
   redisPagingThreshold: int({
     default: 10_000,

@@ -156,6 +156,7 @@ export class Pipeline {
         return (isWrite ? suspend(run) : run()).catch((error) => failureReply(error, isWrite));
       },
       suspend,
+      mayDivide: host?.multi === "ordered",
       onKeyByKey: host?.counts.ranKeyByKey,
       runListing: this.#runListing,
     };

@@ -61,6 +61,8 @@ export interface Target {
   readonly rowsMax: number | undefined;
   /** Runs a command that exceeds that budget (large.ts). It never rejects. */
   runLarge(command: PendingCommand): Promise<Reply>;
+  /** Whether a command that exceeds a transaction may run key by key. */
+  readonly mayDivide: boolean;
   /** Counts a command that gives up its atomicity. */
   readonly onKeyByKey?: ((name: string) => void) | undefined;
   /** Runs a script again, and answers its calls of commands such as KEYS. */

@@ -36,7 +36,10 @@ export async function runKeyByKey(target: Target, pending: PendingCommand): Prom
 }
 
 /** The error of a key or value that is too long. Its part would fail only after other keys had changed. */
-function sizeRefusal(keyspace: Keyspace, { command, args }: PendingCommand): Reply | undefined {
+export function sizeRefusal(
+  keyspace: Keyspace,
+  { command, args }: PendingCommand,
+): Reply | undefined {
   const { isSlotted = false, colocation } = (keyspace.base ?? keyspace).slots ?? {};
   for (const key of keysOf(command, args)) {
     const hashKey = hashKeyFor(storedName(keyspace.number ?? 0, key), { isSlotted, colocation });

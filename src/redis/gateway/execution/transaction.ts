@@ -22,10 +22,12 @@ import {
   type Target,
 } from "./plan.ts";
 import { isTooLarge, routeOf } from "./route.ts";
-import { runKeyByKey } from "./scatter.ts";
+import { runKeyByKey, sizeRefusal } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */
 const SHARED_ARGUMENTS_MAX = 2000;
+
+const DIVIDE_ADVICE = "divide the command, or set redis-multi=ordered to run it key by key";
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -63,8 +65,8 @@ function maySucceedApart(error: unknown): boolean {
     hasCode(error, Err.DISK_INSUFFICIENT);
 }
 
-/** Whether a command gives up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
-function runsKeyByKey({ command, args }: PendingCommand, error: unknown): boolean {
+/** Whether a command could give up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
+function runsKeyByKey({ command, args }: PendingCommand, error: unknown): error is StoreError {
   if (command.joining === "never" || !(error instanceof StoreError)) return false;
   // MGET stays atomic, because it can be read from a snapshot.
   if (error.code === Err.INVALID_DATA) return routeOf(command, args, true).route === "none";
@@ -128,7 +130,13 @@ export class TransactionBatch {
         return;
       }
       if (runsKeyByKey(commands[0]!, error)) {
-        return await runKeyByKey(this.#target, commands[0]!);
+        if (this.#target.mayDivide || error.code === Err.OPERATION_DISABLED) {
+          return await runKeyByKey(this.#target, commands[0]!);
+        }
+        return commands[0]!.onReply(
+          sizeRefusal(this.#target.keyspace, commands[0]!) ??
+            refusal(`CROSSSLOT ${error.detail}; ${DIVIDE_ADVICE}`),
+        );
       }
       if (isTooLarge(commands[0]!.command, error)) {
         return commands[0]!.onReply(await this.#target.runLarge(commands[0]!));

@@ -443,7 +443,7 @@ virtualTest(
 );
 
 virtualTest(
-  "conversation: what is too much for a transaction is refused, or done key by key",
+  "conversation: what is too much for a transaction is refused, unless it may run key by key",
   async () => {
     const talk = new Talk();
     const [table] = talk.host.tables;
@@ -454,7 +454,13 @@ virtualTest(
       await talk.say("MULTI", "SET a 5", "SET b 5", "EXEC"),
       `+OK +QUEUED +QUEUED ${refused}`,
     );
+    assertMatch(
+      await talk.say("MSET a 1 b 2"),
+      /^-CROSSSLOT too much; divide .*redis-multi=ordered/,
+    );
+    talk.host.multi = "ordered";
     assertEquals(await talk.say("EXISTS a b", "MSET a 1 b 2", "MGET a b"), ":0 +OK *2 $1 1 $1 2");
+    assertMatch(await talk.say("DEL a b", "MSET a 1 b 2"), /^:2 \+OK$/);
     table!.transactionFailure = new StoreError(Err.TIMEOUT, "no answer");
     assertMatch(await talk.say("MSET a 3 b 3"), /^-UNKNOWN the write may have been applied/);
     assertMatch(await talk.say("MULTI", "SET a 3", "SET b 3", "EXEC"), /QUEUED -UNKNOWN the write/);

@@ -101,9 +101,10 @@ test(
 );
 
 test(
-  "Beyond the transaction limits, commands that can be split run key by key and are counted",
+  "With redis-multi=ordered, commands beyond the transaction limits run key by key and are counted",
   async (talk, table) => {
     table.transactionFailure = new StoreError(Err.INVALID_DATA, "too large");
+    talk.host.multi = "ordered";
     const counted = [];
     talk.host.counts.ranKeyByKey = (name) => counted.push(name);
     for (const mode of ["ordered", "concurrent"]) {
