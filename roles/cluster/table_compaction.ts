@@ -5,6 +5,8 @@ import { parsePartition, tableOf } from "../../src/base/ids.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { SHARD_PREFIX } from "../../src/base/frozen_texts.ts";
 import type { Admin } from "../../src/client/mod.ts";
+import { ROW_RULES } from "../../src/schema/table_envs.ts";
+import type { TableInfo } from "../../src/schema/types.ts";
 import { type RemoteCommands, wrong } from "../server/remote_commands.ts";
 
 /** Servers as they can be asked. */
@@ -36,6 +38,13 @@ export function replicasDone(states: readonly ReplicaCompaction[]): number {
 export async function aliveNodes(admin: Pick<Servers, "listNodes">): Promise<string[]> {
   const nodes = await admin.listNodes();
   return nodes.filter(({ alive }) => alive).map(({ node }) => node).sort();
+}
+
+/** Rules stay after their pass, and a compaction would also apply them to the rows that were written since. */
+export function rulesNote({ name, envs }: Pick<TableInfo, "name" | "envs">): string | undefined {
+  if (!envs.get(ROW_RULES)) return undefined;
+  return `Table "${name}" has compaction rules, which will delete or change all rows that match ` +
+    `them now. To only reclaim space, first run "use ${name}; del_app_envs ${ROW_RULES}".`;
 }
 
 /** Starts it on the servers. @throws {StoreError} A server refuses or does not answer */

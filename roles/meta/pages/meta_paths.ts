@@ -10,6 +10,7 @@ import type { PartitionConfig } from "../../../src/schema/types.ts";
 import { balanceSummary } from "../../../src/meta/balance/balance_summary.ts";
 import { ListBackupPolicies } from "../../../src/schema/messages/backup_admin_rpc.ts";
 import type { ResponseOf } from "../../../src/schema/messages/rpc.ts";
+import { rulesNote } from "../../cluster/table_compaction.ts";
 import type { LeaderTasks } from "../leader_tasks.ts";
 import { slowArguments } from "../watch/slow_requests.ts";
 import type { WatchedLoad } from "../watch/watching.ts";
@@ -93,7 +94,10 @@ export function metaHandlers(options: MetaPathOptions): Handlers<typeof META_ROU
     "/meta/app/start_compaction": show("listTables", tables, (answer, { args }) => {
       const name = args.get("app_name")!;
       const table = tableNamed(answer, name);
-      return table === undefined ? noTable(name) : compact(options, table.tableId);
+      if (table === undefined) return noTable(name);
+      const note = args.get("apply_rules") === "true" ? undefined : rulesNote(table);
+      if (note !== undefined) return problem(409, `${note} To apply them, add apply_rules=true.`);
+      return compact(options, table.tableId);
     }),
     "/meta/load": watched(async ({ args }) => {
       const name = args.get("name");

@@ -144,7 +144,10 @@ export const META_ROUTES = routes({
   "/meta/app/start_compaction": {
     access: "token",
     brief: "Compacts a table on every server to reclaim the space of deleted rows",
-    args: { app_name: TABLE },
+    args: {
+      app_name: TABLE,
+      apply_rules: { doc: "true to compact a table that has compaction rules, and apply them" },
+    },
   },
   "/envs/list": {
     access: "user",

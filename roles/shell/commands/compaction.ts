@@ -3,7 +3,7 @@
 import { counted } from "../../../src/base/format.ts";
 import { parsePartition } from "../../../src/base/ids.ts";
 import { StoreError } from "../../../src/client/mod.ts";
-import { ROW_RULES } from "../../../src/schema/table_envs.ts";
+import type { TableInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
 import {
   aliveNodes,
@@ -11,6 +11,7 @@ import {
   isOpen,
   type ReplicaCompaction,
   replicasDone,
+  rulesNote,
   startCompaction,
 } from "../../cluster/table_compaction.ts";
 import { type Command, eitherText, option } from "../declare.ts";
@@ -41,20 +42,23 @@ const manualCompact: Command = {
     NO_WAIT,
   ],
   confirm: (args, context) =>
-    args.has("query") ? undefined : rulesQuestion(context, args.needText("table")),
+    args.has("query")
+      ? undefined
+      : rulesQuestion(context, ({ name }) => name === args.needText("table")),
   run(context, args) {
     const mode = args.has("query") ? "query" : args.has("no_wait") ? "start" : "wait";
     return compact(context, args.needText("table"), mode);
   },
 };
 
-/** Rules stay after their pass, and would also apply to the rows that were written since. */
-async function rulesQuestion({ admin }: Context, table: string): Promise<string | undefined> {
+/** Asks before a compaction applies the rules of one of some tables. */
+export async function rulesQuestion(
+  { admin }: Context,
+  isCompacted: (table: TableInfo) => boolean,
+): Promise<string | undefined> {
   const { tables } = await admin.listTables("available");
-  if (!tables.find(({ name }) => name === table)?.envs.get(ROW_RULES)) return undefined;
-  return `Table "${table}" has compaction rules, which will delete or change all rows that match ` +
-    `them now. To only reclaim space, first run "use ${table}; del_app_envs ${ROW_RULES}". ` +
-    "Apply the rules?";
+  const notes = tables.filter(isCompacted).flatMap((table) => rulesNote(table) ?? []);
+  return notes.length === 0 ? undefined : `${notes.join(" ")} Apply the rules?`;
 }
 
 async function compact(
@@ -112,7 +116,7 @@ const manualCompaction: Command = {
   confirm: (args, context) =>
     args.text("action") === "query"
       ? undefined
-      : rulesQuestion(context, eitherText(args, "table", "app_name")),
+      : rulesQuestion(context, ({ name }) => name === eitherText(args, "table", "app_name")),
   run(context, args) {
     const mode = args.text("action") === "query" ? "query" : "start";
     return compact(context, eitherText(args, "table", "app_name"), mode);

@@ -6,6 +6,7 @@ import { utf8 } from "../../../src/base/bytes.ts";
 import { UNKNOWN_COMMAND, UNKNOWN_SETTING } from "../../../src/base/frozen_texts.ts";
 import { Args, argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
+import { rulesQuestion } from "./compaction.ts";
 import type { Json } from "../render.ts";
 import { askAll, askLeader, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 
@@ -121,6 +122,12 @@ const remoteCommand: Command = {
     argument("[arguments...]", "text", "Arguments of the command"),
   ],
   flags: TARGET_FLAGS,
+  confirm(args, context) {
+    const [[command, ...words]] = kindFirst(args, ["command", "arguments"]);
+    if (command !== "compact" && command !== "compact-table") return undefined;
+    const ids = words.map((word) => Number.parseInt(word));
+    return rulesQuestion(context, ({ tableId }) => ids.length === 0 || ids.includes(tableId));
+  },
   async run(context, args) {
     const [[command, ...words], own] = kindFirst(args, ["command", "arguments"]);
     if (command === undefined) throw new UsageProblem("<command> is missing");

@@ -105,7 +105,9 @@ Deno.test("A compaction asks before it applies rules", async () => {
   };
   assert.equal(await compacts("manual_compact t"), true);
   await compacts("add_compaction_operation -o delete --hashkey_pattern tmp_");
-  for (const line of ["manual_compact t", "manual_compaction start -a t"]) {
+  assert.equal(await compacts("remote_command -l a:1 compact 99"), true);
+  const remote = ["", " 1", " 1.0"].map((which) => `remote_command -l a:1 compact${which}`);
+  for (const line of ["manual_compact t", "manual_compaction start -a t", ...remote]) {
     assert.match(await compacts(line), /has compaction rules.*del_app_envs.*--yes/);
     assert.equal(await compacts(`${line} --yes`), true);
   }
