@@ -11,7 +11,7 @@ import { COMMIT } from "./process/commit.ts";
 import { probeMemoryLimit } from "./server/memory_limit.ts";
 import { isServerRole } from "./process/runtime_flags.ts";
 import { VERSION } from "./process/version.ts";
-import { taskDirectoryWarning } from "./process/task_directory.ts";
+import { enterTaskDirectory } from "./process/task_directory.ts";
 import { programFingerprint } from "../storage/fs/program_files.ts";
 
 /** A role of the executable. */
@@ -211,10 +211,7 @@ if (import.meta.main) {
       programFingerprint();
     }
     if (role === "migrate") ignoreTerminalStops();
-    const warning = ["backup", "bulk", "cluster"].includes(role)
-      ? taskDirectoryWarning()
-      : undefined;
-    if (warning !== undefined) console.error(`Warning: ${warning}`);
+    if (["shell", "backup", "bulk", "cluster"].includes(role)) enterTaskDirectory();
     narrowPermissions(role);
   });
   if (code !== undefined) Deno.exit(code);

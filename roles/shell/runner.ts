@@ -25,7 +25,6 @@ import { expandHome, type ShellIo, type Written } from "./io.ts";
 import { jsonText } from "../rows/json_values.ts";
 import { visible } from "./render.ts";
 import { argsOf, refuseCutJson, withRedisAdvice } from "./hints.ts";
-import { taskDirectoryWarning } from "../process/task_directory.ts";
 
 /** How long a command is waited for after Ctrl-C, ms: one that looks at it ends what it has begun. */
 const GRACE_MS = 300;
@@ -65,7 +64,6 @@ export class Runner {
   hasStopped = false;
   /** The commands are typed or pasted at the prompt. */
   isInteractive = false;
-  readonly #warnings = new Set<string>();
   /** The commands that the last command, `source`, has read. */
   #script: Context["script"] = [];
   readonly #io: ShellIo;
@@ -124,7 +122,6 @@ export class Runner {
    */
   async run(text: string, keepGoing: boolean): Promise<number> {
     let commands: Word[][];
-    if (this.isInteractive) this.#warnings.clear();
     try {
       commands = parseLine(text);
     } catch (error) {
@@ -179,20 +176,10 @@ export class Runner {
     if (this.state.transaction !== undefined) this.state.transaction.hasFailed = true;
   }
 
-  /** A script prints each warning once. */
-  #warn(text: string | undefined): void {
-    if (text === undefined || this.#warnings.has(text)) return;
-    this.#warnings.add(text);
-    this.#io.err(`Warning: ${text}\n`);
-  }
-
   #resolvePaths({ command, args }: Call): void {
     for (const { name, type } of [...command.positionals ?? [], ...flagsOf(command)]) {
       if (type !== "file") continue;
       args.map(name, (path) => path === STDOUT_PATH ? "-" : expandHome(path));
-      if (args.texts(name).some((path) => !/^(\/|-$)/.test(path))) {
-        this.#warn(taskDirectoryWarning());
-      }
     }
   }
 

@@ -327,7 +327,7 @@ Deno.test("source runs a file in the session, and paths may start with ~", async
       /^1: .*\n.*"timeout" was not run\n.*"source" was not run\n$/,
     );
     assert.match(await run("source ~/loop"), /^2: .*nested more than 16/);
-    assertNames(await run("source a"), "Warning", `not at ${dir}`);
+    assert.equal(await run("source a"), await run("source ~/a"), "relative to where it was typed");
   });
 });
 

@@ -12,6 +12,8 @@ if (isMainThread) {
   // This process has already read its own flags.
   const childFlags = Deno.env.get(CHILD_FLAGS_VARIABLE);
   if (childFlags && !Deno.env.has("DENO_V8_FLAGS")) Deno.env.set("DENO_V8_FLAGS", childFlags);
+  // The programs of a test must stay in the directory that it gives them.
+  Deno.env.delete("INIT_CWD");
   const random = seeded("runtime");
   const hex = (bytes: number) => toHex(randomBytes(random, bytes));
   const getRandomValues = crypto.getRandomValues.bind(crypto);

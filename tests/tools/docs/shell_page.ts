@@ -24,7 +24,7 @@ can be typed in again. \`get --raw\` prints the bytes of a value unchanged.
 | \`--\` | Ends the options. |
 | \`-\` as a file | With \`-e\`, standard input or output: \`zcat rows.csv.gz \\| pegasus shell --table users -e 'import -'\`. |
 | \`"O'Brien"\` | An apostrophe needs double quotes or a backslash. A quote in the middle of a word is an error. |
-| \`~/rows.csv\` | A file in the home directory. Under \`deno task\`, relative paths start at the root of the checkout, with a warning if you are elsewhere. |
+| \`~/rows.csv\` | A file in the home directory. Relative paths start where you typed the command, also under \`deno task\`. |
 | \`node\` | A server address, \`HOST:PORT\`. |
 | \`gpid\` | A partition: \`1.3\` is partition 3 of table 1. |
 
