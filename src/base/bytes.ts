@@ -57,6 +57,27 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
+/** Up to this length, copying word by word costs less than creating views. */
+const COPIED_BYTES_MAX = 256;
+
+/** Copies a part of one buffer to another. @returns Where the copy ends. */
+export function copyWords(
+  source: DataView,
+  from: number,
+  to: number,
+  target: DataView,
+  at: number,
+): number {
+  if (to - from > COPIED_BYTES_MAX) {
+    const part = new Uint8Array(source.buffer, source.byteOffset + from, to - from);
+    new Uint8Array(target.buffer, target.byteOffset + at, part.length).set(part);
+    return at + part.length;
+  }
+  for (; from + 4 <= to; from += 4, at += 4) target.setInt32(at, source.getInt32(from, true), true);
+  while (from < to) target.setUint8(at++, source.getUint8(from++));
+  return at;
+}
+
 /** Negative, zero or positive as `a` sorts before, with or after `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);

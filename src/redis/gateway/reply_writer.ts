@@ -3,7 +3,7 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
-import { doubleText, encodedItemsOf, type Reply, ReplyReader } from "../evaluator/values/reply.ts";
+import { deferredItemsOf, doubleText, type Reply, ReplyReader } from "../evaluator/values/reply.ts";
 import type { ListKind } from "../evaluator/view/paging.ts";
 
 /** Version of the protocol that a client speaks. */
@@ -77,12 +77,12 @@ function items(
   list: Extract<Reply, { readonly items: readonly Reply[] }>,
   version: RespVersion,
 ): void {
-  const encoded = encodedItemsOf(list);
-  const reader = encoded && new ReplyReader(encoded.bytes);
+  const encoded = deferredItemsOf(list);
+  const reader = encoded?.bytes && new ReplyReader(encoded.bytes);
   const count = encoded?.count ?? list.items.length;
   const hasPairs = isPaired(list.kind, version);
   listHead(out, list.kind, count, version);
-  if (encoded !== undefined) out.reserve(encoded.bytes.length + 6 * count);
+  if (encoded !== undefined) out.reserve(encoded.size + 6 * count);
   for (let i = 0; i < count; i++) {
     if (hasPairs && i % 2 === 0) head(out, "*", 2);
     if (reader === undefined) writeReply(out, list.items[i]!, version);
@@ -149,8 +149,10 @@ export function head(out: OutBuffer, type: string, value: number): void {
   const { bytes } = out;
   let at = out.end;
   bytes[at++] = type.charCodeAt(0);
-  if (value < 10) bytes[at++] = ZERO + value;
-  else {
+  if (value < 100) {
+    if (value >= 10) bytes[at++] = ZERO + (value / 10 | 0);
+    bytes[at++] = ZERO + value % 10;
+  } else {
     const text = String(value);
     for (let i = 0; i < text.length; i++) bytes[at++] = text.charCodeAt(i);
   }

@@ -10,7 +10,7 @@
 // the received frame. Page: docs/internals/wire-protocol.md, "Rows".
 
 import { blocks } from "../../base/block_pool.ts";
-import { EMPTY, viewOf } from "../../base/bytes.ts";
+import { copyWords, EMPTY, viewOf } from "../../base/bytes.ts";
 import { getU32LE, putU32LE } from "../../base/integers.ts";
 import { bytes, type Field, type Of, optional, SchemaError, struct, u32 } from "./field.ts";
 import type { Unpacker } from "./pack.ts";
@@ -28,22 +28,6 @@ const COUNT_BYTES = 4;
 const ROW_BYTES_MIN = 4;
 /** A row without its key and value at most. */
 const ROW_HEADS_BYTES = 12;
-
-/** Up to this size, copying a row word by word costs less than creating views of it. */
-const COPIED_BYTES_MAX = 256;
-
-/** @returns Where the copy ends. */
-function copyWords(
-  source: DataView,
-  from: number,
-  to: number,
-  target: DataView,
-  at: number,
-): number {
-  for (; from + 4 <= to; from += 4, at += 4) target.setInt32(at, source.getInt32(from, true), true);
-  while (from < to) target.setUint8(at++, source.getUint8(from++));
-  return at;
-}
 
 /** Takes a row where it lies: its key, and its value, which is empty if there is none; `expireTs` -1 = it has none. */
 export type RowVisitor = (
@@ -125,9 +109,7 @@ export class RowBlock {
     valueAt: number | undefined,
     expireTs?: number,
   ): void {
-    if (
-      !(rows instanceof RowPage) || rows.keyLength(row) + rows.valueLength(row) > COPIED_BYTES_MAX
-    ) {
+    if (!(rows instanceof RowPage)) {
       const value = valueAt === undefined ? undefined : rows.value(row, valueAt);
       return this.add(rows.key(row, keyAt), value, expireTs);
     }

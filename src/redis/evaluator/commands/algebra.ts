@@ -174,14 +174,14 @@ function intersect(
 ): Scored[] {
   const common: Scored[] = [];
   for (const { member, score: known } of members) {
-    const scores: number[] = [];
-    for (const source of sources) {
-      const score = source === smallest ? known : source.scoreOf(member);
+    let [found, total] = [0, 0];
+    for (; found < sources.length; found++) {
+      const score = sources[found] === smallest ? known : sources[found]!.scoreOf(member);
       if (score === undefined) break;
-      scores.push(weighted(score, weights[scores.length]!));
+      const own = weighted(score, weights[found]!);
+      total = found === 0 ? own : aggregate(total, own);
     }
-    if (scores.length < sources.length) continue;
-    if (common.push({ member, score: scores.reduce((a, b) => aggregate(a, b)) }) >= limit) break;
+    if (found === sources.length && common.push({ member, score: total }) >= limit) break;
   }
   return common;
 }

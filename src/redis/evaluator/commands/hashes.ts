@@ -72,8 +72,7 @@ function incrementByDecimal(context: CommandContext, [name, field, increment]: A
   return bytes(sum);
 }
 
-const valueOf = ({ value }: Row) => bytes(value);
-const pairOf = (row: Row) => [memberReply(row), valueOf(row)];
+const pairOf = (row: Row) => [memberReply(row), bytes(row.value)];
 
 /** A reading command on one hash. */
 function read(
@@ -106,9 +105,9 @@ export const HASH_COMMANDS: readonly Command[] = [
     const hash = hashOf(context, name!);
     return lookupReply(context, fields, (field) => bytes(hash.get(field)));
   }, PAGED),
-  read("hgetall", 2, "read", (hash) => hash.reply("map", memberReply, valueOf)),
-  read("hkeys", 2, "read", (hash) => hash.reply("array", memberReply)),
-  read("hvals", 2, "read", (hash) => hash.reply("array", valueOf)),
+  read("hgetall", 2, "read", (hash) => hash.reply("map", "name", "value")),
+  read("hkeys", 2, "read", (hash) => hash.reply("array", "name")),
+  read("hvals", 2, "read", (hash) => hash.reply("array", "value")),
   command("hlen", 2, "read fast", countMembers("hash"), { ...METADATA, large: "snapshot" }),
   read("hexists", 3, "read fast", (hash, [field]) => integer(hash.get(field!) ? 1 : 0)),
   read("hstrlen", 3, "read fast", (hash, [field]) => integer((hash.get(field!) ?? EMPTY).length)),

@@ -2,7 +2,7 @@
 // the middle moves the shorter side.
 
 import { getBigU64BE } from "../../../base/integers.ts";
-import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { EMPTY, equalBytes, utf8 } from "../../../base/bytes.ts";
 import {
   type Args,
   arityError,
@@ -29,6 +29,8 @@ import {
   slicePages,
 } from "../view/paging.ts";
 import { memberPages } from "../types/member_pages.ts";
+import { rowsReply } from "../types/row_lists.ts";
+import type { Row } from "../formats/rows.ts";
 import { SKIPPED_PER_ROW } from "../view/row_budget.ts";
 import { edit, elements } from "./large_forms.ts";
 import { firstKey, twoKeys } from "./key_specs.ts";
@@ -66,11 +68,17 @@ export class List {
 
   /** As {@link read}, for any number of elements. */
   pages(context: CommandContext, from: number, to: number, reverse = false): Pages<Uint8Array> {
+    return mapPages(this.rowPages(context, from, to, reverse), ({ value }) => value);
+  }
+
+  /** The same as rows, of which only the values count. */
+  rowPages(context: CommandContext, from: number, to: number, reverse = false): Pages<Row> {
     expectRows(context, to - from);
-    if (context.mode.kind !== "paged" && !reverse) return [this.read(from, to)];
+    if (context.mode.kind !== "paged" && !reverse && to - from <= SINGLES_MAX) {
+      return [this.read(from, to).map((value) => ({ sortKey: EMPTY, value }))];
+    }
     const range = { ...this.#rangeOf(from, to), reverse };
-    const rows = memberPages(context, this.key, this.head.generation, "element", range);
-    return mapPages(rows, ({ value }) => value);
+    return memberPages(context, this.key, this.head.generation, "element", range);
   }
 
   #rangeOf(from: number, to: number): { readonly from: Uint8Array; readonly to: Uint8Array } {
@@ -257,12 +265,7 @@ function getRange(context: CommandContext, [name, start, stop]: Args): Reply {
   const list = listOf(context, name!);
   if (list === undefined) return array([]);
   const [from, to] = rangeIn(list, first, last);
-  return listReply(
-    context,
-    "array",
-    () => mapPages(list.pages(context, from, to), bytes),
-    to - from,
-  );
+  return rowsReply(context, "array", () => list.rowPages(context, from, to), ["value"], to - from);
 }
 
 function trim(context: CommandContext, [name, start, stop]: Args): Reply {

@@ -77,7 +77,7 @@ function membershipIn(context: CommandContext, name: Uint8Array): (member: Uint8
 }
 
 function allMembers(context: CommandContext, [name]: Args): Reply {
-  return new Collection(context, name!, "set").reply("set", memberReply);
+  return new Collection(context, name!, "set").reply("set", "name");
 }
 
 const POPS = { pops: { kind: "set" } } as const;

@@ -21,13 +21,11 @@ import { BYTES_PER_STEP } from "../values/limits.ts";
 import { intArg } from "../values/numbers.ts";
 import { StructureKey } from "./structure_key.ts";
 import {
-  columnPages,
   computedReply,
   expectRows,
   finish,
   joinPages,
   type ListKind,
-  listReply,
   mapWork,
   type Pages,
   type Work,
@@ -35,6 +33,7 @@ import {
 import { findPosition, POSITION_MARK, recordPosition } from "./member_cursors.ts";
 import { memberCount, memberPages, type PagedRange } from "./member_pages.ts";
 import { RankIndex, UNINDEXED_MAX } from "./rank_index.ts";
+import { type Columns, rowsReply } from "./row_lists.ts";
 import type { CountChange } from "../formats/rank_nodes.ts";
 
 /**
@@ -113,11 +112,10 @@ export class Collection {
     return this.#mayHaveExpired ? joinPages(context, pages, (rows) => this.unexpired(rows)) : pages;
   }
 
-  /** A reply with all members. @param columns Each yields one item for a member. */
-  reply(kind: ListKind, ...columns: readonly ((row: Row) => Reply)[]): Reply {
+  /** A reply with all members. */
+  reply(kind: ListKind, ...columns: Columns): Reply {
     const length = this.#mayHaveExpired ? undefined : columns.length * this.size;
-    const pages = () => columnPages(this.pages(), columns);
-    return listReply(this.#context, kind, pages, length);
+    return rowsReply(this.#context, kind, () => this.pages(), columns, length);
   }
 
   /** All members of a collection that exists, to draw a few from. */

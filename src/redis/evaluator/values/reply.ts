@@ -82,7 +82,7 @@ export function isNothing(reply: Reply): boolean {
   const { kind } = reply;
   if (kind === "bytes" || kind === "integer") return false;
   return kind === "nil" || kind === "nilArray" ||
-    ("items" in reply && encodedItemsOf(reply) === undefined && reply.items.length === 0);
+    ("items" in reply && deferredItemsOf(reply) === undefined && reply.items.length === 0);
 }
 
 // Numbers of the wire; never used again for something else.
@@ -180,6 +180,8 @@ function sizeOf(reply: Reply): number {
     case "bytes":
       return 1 + varintSize(reply.value.length) + reply.value.length;
     default: {
+      const deferred = deferredItemsOf(reply);
+      if (deferred !== undefined) return 1 + varintSize(deferred.count) + deferred.size;
       let size = 1 + varintSize(reply.items.length);
       for (const item of reply.items) size += sizeOf(item);
       return size;
@@ -207,11 +209,20 @@ function put(bytes: Uint8Array, at: number, reply: Reply): number {
     case "simple":
     case "error":
       return putBytes(bytes, at, textBytes(reply.text));
-    default:
+    default: {
+      const deferred = deferredItemsOf(reply);
+      if (deferred !== undefined) return deferred.put(bytes, putVarint(bytes, at, deferred.count));
       at = putVarint(bytes, at, reply.items.length);
       for (const item of reply.items) at = put(bytes, at, item);
       return at;
+    }
   }
+}
+
+/** Writes what precedes a byte string of this length. @returns Where the string goes. */
+export function putBytesHead(bytes: Uint8Array, at: number, length: number): number {
+  bytes[at] = BYTES;
+  return putVarint(bytes, at + 1, length);
 }
 
 function putScratch(bytes: Uint8Array, at: number): number {
@@ -229,27 +240,38 @@ const MALFORMED = new Error("The bytes are not a reply");
 
 type ListReply = Extract<Reply, { readonly items: unknown }>;
 
-/** The items of a list in their compact form, which has been validated. */
-export interface EncodedItems {
-  readonly bytes: Uint8Array;
+/** The items of a list that are not objects yet. There is at least one. */
+export interface DeferredItems {
   readonly count: number;
+  /** The length of their compact form. */
+  readonly size: number;
+  /** That form, if they were received in it. It has been validated. */
+  readonly bytes?: Uint8Array;
+  /** Writes that form. @returns Where it ends. */
+  put(target: Uint8Array, at: number): number;
+  create(): Reply[];
+  /** The result of {@link create}. */
+  items?: Reply[];
 }
 
-/** The items of a decoded list that nobody has looked at yet. A gateway writes them to its client without creating objects. */
-export function encodedItemsOf(reply: ListReply): EncodedItems | undefined {
-  return (reply as { readonly encoded?: EncodedItems }).encoded;
+/** The items of a list that nobody has looked at yet. They are encoded, or written to a client, without creating objects. */
+export function deferredItemsOf(reply: ListReply): DeferredItems | undefined {
+  const { deferred } = reply as { readonly deferred?: DeferredItems };
+  return deferred?.items === undefined ? deferred : undefined;
 }
 
-function lazyList(kind: ListReply["kind"], encoded: EncodedItems): Reply {
-  let items: Reply[] | undefined;
-  const list = {
-    kind,
-    get items(): Reply[] {
-      (list as { encoded?: undefined }).encoded = undefined;
-      return items ??= new ReplyReader(encoded.bytes).list(encoded.count, 1);
-    },
-  };
-  return Object.defineProperty(list, "encoded", { value: encoded, writable: true });
+/** All lists share one getter. V8 would keep that of an object literal, and so the whole reply, until a full collection. */
+const ITEMS: PropertyDescriptor = {
+  enumerable: true,
+  get(this: { readonly deferred: DeferredItems }): Reply[] {
+    return this.deferred.items ??= this.deferred.create();
+  },
+};
+
+/** A list whose items are created when they are first asked for. */
+export function deferredList(kind: ListReply["kind"], deferred: DeferredItems): Reply {
+  const list = Object.defineProperty({ kind }, "deferred", { value: deferred });
+  return Object.defineProperty(list, "items", ITEMS) as Reply;
 }
 
 /** Reads replies in their compact form, one after another. */
@@ -273,8 +295,8 @@ export class ReplyReader {
   }
 
   list(count: number, depth: number): Reply[] {
-    const items: Reply[] = [];
-    for (let i = 0; i < count; i++) items.push(this.next(depth + 1));
+    const items = Array<Reply>(count);
+    for (let i = 0; i < count; i++) items[i] = this.next(depth + 1);
     return items;
   }
 
@@ -341,7 +363,13 @@ export class ReplyReader {
     if (depth !== 1 || count < ENCODED_ITEMS_MIN) return { kind, items: this.list(count, depth) };
     const start = this.at;
     this.#pass(count, depth);
-    return lazyList(kind, { bytes: this.bytes.subarray(start, this.at), count });
+    const bytes = this.bytes.subarray(start, this.at);
+    const put = (
+      target: Uint8Array,
+      at: number,
+    ): number => (target.set(bytes, at), at + bytes.length);
+    const create = (): Reply[] => new ReplyReader(bytes).list(count, 1);
+    return deferredList(kind, { count, size: bytes.length, bytes, put, create });
   }
 
   #value(): Uint8Array {
@@ -365,8 +393,8 @@ export class ReplyReader {
 export function replyBytesOf(reply: Reply): number {
   if (reply.kind === "bytes") return reply.value.length + 8;
   if (!("items" in reply)) return 8;
-  const encoded = encodedItemsOf(reply);
-  if (encoded !== undefined) return 8 + encoded.bytes.length + 6 * encoded.count;
+  const deferred = deferredItemsOf(reply);
+  if (deferred !== undefined) return 8 + deferred.size + 6 * deferred.count;
   let bytes = 8;
   for (const item of reply.items) bytes += replyBytesOf(item);
   return bytes;

@@ -34,9 +34,9 @@ export class SpanRow implements Row {
 /** A row that is still in the page of the engine. */
 export class PageRow implements Row {
   constructor(
-    private readonly page: RowPage,
-    private readonly index: number,
-    private readonly sortKeyAt: number,
+    readonly page: RowPage,
+    readonly index: number,
+    readonly sortKeyAt: number,
   ) {}
 
   get sortKey(): Uint8Array {

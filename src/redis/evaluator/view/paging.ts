@@ -43,22 +43,6 @@ export function* flatMapPages<T, U>(pages: Pages<T>, map: (item: T) => readonly 
   }
 }
 
-/** Each column yields one item for each input. */
-export function* columnPages<T, U>(
-  pages: Pages<T>,
-  columns: readonly ((item: T) => U)[],
-): Pages<U> {
-  for (const page of pages) {
-    const items = Array<U>(page.length * columns.length);
-    for (let i = 0, at = 0; i < page.length; i++) {
-      for (let column = 0; column < columns.length; column++) {
-        items[at++] = columns[column]!(page[i]!);
-      }
-    }
-    yield items;
-  }
-}
-
 /** Transforms pages with a function that reads further rows. It is subject to the rules of {@link loaded}. */
 export function* joinPages<T, U>(
   context: CommandContext,

@@ -5,7 +5,7 @@ import { OutBuffer } from "../../../../src/base/out_buffer.ts";
 import {
   array,
   decodeReply,
-  encodedItemsOf,
+  deferredItemsOf,
   encodeReply,
   isNothing,
 } from "../../../../src/redis/evaluator/values/reply.ts";
@@ -44,7 +44,7 @@ Deno.test("An encoded list is written and read as the list that it stands for", 
     for (const version of [2, 3]) {
       assert.deepEqual(written(decoded, version), written(list, version));
     }
-    assert.ok(!isNothing(decoded) && encodedItemsOf(decoded) !== undefined);
+    assert.ok(!isNothing(decoded) && deferredItemsOf(decoded) !== undefined);
     assert.deepEqual(decoded, list);
   }
 });
