@@ -15,6 +15,7 @@ import {
   type PinnedBuffer,
 } from "../../../../storage/engine/engine.ts";
 import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
+import { RangeReader } from "../../driver/range_reader.ts";
 import { OLDEST_VERSION, tooOld } from "../../../../src/schema/cluster_version.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 
@@ -59,7 +60,11 @@ export class RowSnapshot {
       );
     }
     const page = this.#tail.then(() =>
-      range ? this.#range(range) : this.#lookUp(unpackBytes(keys))
+      range?.headsOnly
+        ? this.#heads(range)
+        : range
+        ? this.#range(range)
+        : this.#lookUp(unpackBytes(keys))
     );
     this.#tail = page.catch(() => {});
     return page;
@@ -91,7 +96,32 @@ export class RowSnapshot {
     return expiresAtMs === 0 || expiresAtMs > this.#nowMs;
   }
 
-  async #range({ from, to, reverse, count, headsOnly }: Range): Promise<Page> {
+  /** Lists hash keys in ascending order, and seeks past the members of large ones. */
+  async #heads({ from, to, count }: Range): Promise<Page> {
+    this.#positioned.add(this.#forward);
+    this.#forward.seek(from);
+    const after = (key: Uint8Array): Uint8Array => nextHashKey(hashKeyOf(key)!);
+    const reader = new RangeReader(this.#forward, {
+      skipTo: (key) => isHeadKey(key) ? undefined : after(key),
+    });
+    const heads = new BytesPacker();
+    let [left, bytes] = [Math.min(count, PAGE_ROWS_MAX), 0];
+    while (await reader.fill(left)) {
+      const { block } = reader;
+      for (let row = reader.take(); row >= 0; row = reader.take()) {
+        if (block.sortKeyLength(row) > 0) continue;
+        const key = block.key(row);
+        if (compareBytes(key, to) >= 0) return { rows: heads.take(), next: undefined };
+        if (this.#isLive([key, block.value(row)])) heads.add(key, LENGTH_BYTES);
+      }
+      if ((left -= block.length) <= 0 || (bytes += block.dataBytes) >= PAGE_BYTES) {
+        return { rows: heads.take(), next: after(block.key(block.length - 1)) };
+      }
+    }
+    return { rows: heads.take(), next: undefined };
+  }
+
+  async #range({ from, to, reverse, count }: Range): Promise<Page> {
     const iterator = reverse ? this.#backward : this.#forward;
     this.#positioned.add(iterator);
     iterator.seek(reverse ? to : from);
@@ -107,16 +137,13 @@ export class RowSnapshot {
     const rows = new BytesPacker();
     const sortKeyAt = LENGTH_BYTES + (hashKeyOf(from)?.length ?? 0);
     for (const row of isComplete ? block.filter(isWithin) : block) {
-      if ((headsOnly && !isHeadKey(row[0])) || !this.#isLive(row)) continue;
-      rows.add(row[0], headsOnly ? LENGTH_BYTES : sortKeyAt);
-      if (!headsOnly) rows.add(row[1], VALUE_HEADER_BYTES);
+      if (!this.#isLive(row)) continue;
+      rows.add(row[0], sortKeyAt);
+      rows.add(row[1], VALUE_HEADER_BYTES);
     }
     if (isComplete) return { rows: rows.take(), next: undefined };
     const [last] = block.at(-1)!;
-    return {
-      rows: rows.take(),
-      next: reverse ? last : headsOnly ? nextHashKey(hashKeyOf(last)!) : successor(last),
-    };
+    return { rows: rows.take(), next: reverse ? last : successor(last) };
   }
 
   /** Reads blocks of rows, which grow while they contain enough of the keys to save seeks. */
