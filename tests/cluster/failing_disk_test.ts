@@ -11,10 +11,10 @@ import { randomBytes, seeded } from "../support/seed.ts";
 import { waitFor } from "../support/wait.ts";
 
 const PATIENCE = { timeoutMs: 120_000 };
-const VALUE = randomBytes(seeded("value"), 1000);
+const VALUE = randomBytes(seeded("value"), 9000);
 const ROWS = Array.from({ length: 200 }, (_, i) => ({ sortKey: `${i}`, value: VALUE }));
 
-/** Runs a story on one partition whose rows are in SST files, and too many for the block cache. */
+/** Runs a story on one partition whose rows are in SST files. The last third is beyond what a read puts into the block cache. */
 async function withRows(options, story) {
   using faults = await FaultyDisk.create();
   const settings = {
@@ -27,7 +27,9 @@ async function withRows(options, story) {
   await withCluster({ ...options, settings, through: () => faults.through }, async (cluster) => {
     await cluster.createTable("t", 1, 3);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
-    await client.table("t").multiSet("h", ROWS);
+    for (const rows of [ROWS.slice(0, 100), ROWS.slice(100)]) {
+      await client.table("t").multiSet("h", rows);
+    }
     const filesOf = (name, pattern) =>
       readdirSync(`${cluster.dir}/${name}`, { recursive: true })
         .filter((path) => pattern.test(path)).map((path) => `${cluster.dir}/${name}/${path}`);
