@@ -74,16 +74,16 @@ export class HashKeyView implements KeyView {
 
   range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
     const range = this.#rangeOf(low, high, reverse, most);
-    const pages = having ? undefined : this.#context.readPages?.(range, false);
+    const pages = having ? undefined : this.#pages(range, false);
     if (pages !== undefined) return this.#pageRows(pages, 0, Infinity);
     return this.#rowsOf(this.#read(range, low, having, false));
   }
 
   ranked(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RankedRows {
     const range = this.#rangeOf(low, high, reverse, most);
-    const pages = this.#context.readPages?.(range, true);
+    const pages = this.#pages(range, true);
     if (pages !== undefined) {
-      const length = pages.reduce((sum, page) => sum + page.length, 0);
+      const length = rowCountOf(pages);
       const place = (at: number): number => at < 0 ? length + at : at;
       return {
         length,
@@ -99,6 +99,12 @@ export class HashKeyView implements KeyView {
     const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
     // One more row shows that the command exceeds the limit.
     return { from, to, reverse, count: Math.min(most, this.#context.limits.rows + 1) };
+  }
+
+  #pages(range: RowRange, isRanked: boolean): readonly RowPage[] | undefined {
+    const pages = this.#context.readPages?.(range, isRanked);
+    if (pages !== undefined) checkRows(rowCountOf(pages), this.#context.limits);
+    return pages;
   }
 
   #pageRows(pages: readonly RowPage[], start: number, end: number): readonly Row[] {
@@ -163,6 +169,10 @@ export class HashKeyView implements KeyView {
     this.#context.pay(bytes / BYTES_PER_STEP);
     return rows;
   }
+}
+
+function rowCountOf(pages: readonly RowPage[]): number {
+  return pages.reduce((sum, page) => sum + page.length, 0);
 }
 
 /** Whether a stored row has this value. Values of a list mostly differ at their ends, as counters do. */
