@@ -389,7 +389,6 @@ class LevelIterator implements EngineIterator {
   readonly #readers: Set<Reader>;
   /** While it is positive, a long read tries the block cache first, which needs no thread. */
   #cachedBytes: number;
-  #hasWaited = false;
   #closing: Promise<void> | undefined;
 
   /** @param readers Those of the database, to which this one belongs until it is closed. */
@@ -424,9 +423,7 @@ class LevelIterator implements EngineIterator {
       for (let bytes = 0; count > 0 && bytes < bytesMax;) {
         if (this.#closing !== undefined) throw closedError();
         if (cursor.hasEnded === true) break;
-        const reading = this.#read(count);
-        this.#hasWaited ||= reading instanceof Promise && this.#cachedBytes > 0;
-        const page = reading instanceof Promise ? await reading : reading;
+        const page = await this.#read(count);
         if (page === undefined) {
           if (isShort(budget)) budget!.extend();
           else this.#cachedBytes = 0;
@@ -495,10 +492,6 @@ class LevelIterator implements EngineIterator {
 
   seek(key: Uint8Array): void {
     this.#cursor.seek(key);
-    // A listing of keys seeks from one to the next. That needs no thread while other reads have left their blocks in the cache.
-    if (this.#budget !== undefined && !this.#hasWaited) {
-      this.#cachedBytes = Math.max(this.#cachedBytes, 1);
-    }
   }
 
   close(): Promise<void> {

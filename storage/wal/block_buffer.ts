@@ -3,6 +3,7 @@
 // one that grew with it would copy everything again and again. Writer's half of docs/internals/log-format.md; the reader's is
 // log_reader.ts.
 
+import { viewOf } from "../../src/base/bytes.ts";
 import { clear } from "../../src/base/arrays.ts";
 import { BLOCK_BYTES, blocks, grown } from "../../src/base/block_pool.ts";
 import type { FileHandle } from "../../src/base/files.ts";
@@ -13,7 +14,6 @@ import {
   RECORD_HEAD_BYTES,
   recordBytes,
   sealBlock,
-  viewOf,
 } from "./log_format.ts";
 import type { LogRecord } from "./log.ts";
 

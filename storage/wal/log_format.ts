@@ -2,6 +2,7 @@
 // the page behind it. Invariant: whatever decodes here was written by us at exactly this place of
 // this log, because the checksum covers the position.
 
+import { viewOf } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import { assert } from "../../src/base/assert.ts";
 import type { Decree, PartitionId } from "../../src/base/ids.ts";
@@ -258,11 +259,6 @@ export function decodeBallot(
   const ballot = getU64(view, 0);
   const reconcileEnd = getU64(view, 8);
   return ballot >= 0 && reconcileEnd >= 0 ? { ballot, reconcileEnd } : undefined;
-}
-
-/** A view of the same bytes. */
-export function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function putU64(view: DataView, at: number, value: number): void {

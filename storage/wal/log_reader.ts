@@ -3,6 +3,7 @@
 // half of docs/internals/log-format.md, "Reading". Invariant: no byte of an invalid block ever reaches a
 // visitor.
 
+import { viewOf } from "../../src/base/bytes.ts";
 import {
   type BlockHead,
   checkBlock,
@@ -10,7 +11,6 @@ import {
   decodeSegmentHead,
   findBlock,
   type SegmentHead,
-  viewOf,
 } from "./log_format.ts";
 import type { LogDamage, LogRecord } from "./log.ts";
 

@@ -3,10 +3,11 @@
 // may have dropped it: what a learner gets is what replay would keep (docs/internals/log-format.md, "Replay",
 // 5).
 
+import { viewOf } from "../../src/base/bytes.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Ballot, Decree } from "../../src/base/ids.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
-import { checkBlock, decodeRecords, viewOf } from "./log_format.ts";
+import { checkBlock, decodeRecords } from "./log_format.ts";
 import { RecordKind } from "./log.ts";
 
 /** Small runs cost memory, large ones reading: 32 MiB of log are about 512 runs. */

@@ -1,7 +1,7 @@
 // Bytes from the disk: log segments, manifests, mutations, rows, the store of meta.
 
 import { crc32 } from "../../src/base/crc.ts";
-import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { concatBytes, fromUtf8, utf8, viewOf } from "../../src/base/bytes.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import {
@@ -27,7 +27,6 @@ import {
   recordBytes,
   sealBlock,
   SegmentKind,
-  viewOf,
 } from "../../storage/wal/log_format.ts";
 import { readSegment } from "../../storage/wal/log_reader.ts";
 import {

@@ -1,6 +1,7 @@
 // Where bits flipped in a file of a stopped server, and what a restart must make of it: the judge's own reading of
 // docs/internals/log-format.md, "Reading", from the bytes before and after.
 
+import { viewOf } from "../../src/base/bytes.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import {
   type BlockHead,
@@ -8,7 +9,6 @@ import {
   decodeSegmentHead,
   findBlock,
   SegmentKind,
-  viewOf,
 } from "../../storage/wal/log_format.ts";
 import type { MemoryFiles } from "./memory_files.ts";
 

@@ -22,7 +22,6 @@ const SKIPPING_BLOCK: BlockSize = { rows: 4096, bytes: 512 * 1024 };
 
 /** A seek is made if a block ends with this many rows that it would have skipped. Shorter runs are cheaper to read. */
 const SEEK_RUN_ROWS = 8;
-const SEEKS_PER_TURN = 8;
 
 /** How a range is read. */
 export interface ReaderOptions {
@@ -58,7 +57,6 @@ export class RangeReader {
   #ended = false;
   /** Blocks are small after a seek, because another one may follow, and then double. */
   #rowsMax = Infinity;
-  #seeks = 0;
 
   constructor(iterator: EngineIterator, options: ReaderOptions = {}) {
     this.#iterator = iterator;
@@ -94,16 +92,10 @@ export class RangeReader {
       // The reader of the block hears of its failure.
       this.#ahead.catch(() => {});
     }
-    if (!isFirst && endOfTurn !== undefined && this.#endsTurn()) {
+    if (!isFirst && endOfTurn !== undefined) {
       await new Promise<void>((resolve) => endOfTurn(resolve));
     }
     return true;
-  }
-
-  /** The small blocks after seeks share a turn. */
-  #endsTurn(): boolean {
-    if (this.#rowsMax > 2 * SEEK_RUN_ROWS) return true;
-    return ++this.#seeks % SEEKS_PER_TURN === 0;
   }
 
   #seekIfUseful(): void {

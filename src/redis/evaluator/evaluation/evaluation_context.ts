@@ -301,8 +301,10 @@ export class EvaluationContext implements CommandContext, RawRows {
       if (reply !== undefined) {
         replies[i] = reply;
         bytes += this.#replyBytes;
-      } else if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
-        // Otherwise rows are missing, and the other commands find out what they need.
+        continue;
+      }
+      // While rows are missing, the other commands find out what they need.
+      if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
         if (!mayWait) this.#misses = 0;
         break;
       }

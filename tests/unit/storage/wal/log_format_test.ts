@@ -2,6 +2,7 @@
 // Every flipped bit, every cut and every wrong place must be noticed. docs/internals/log-format.md,
 // "Segment", "Block", "Record".
 
+import { viewOf } from "../../../../src/base/bytes.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { BlockBuffer } from "../../../../storage/wal/block_buffer.ts";
@@ -15,7 +16,6 @@ import {
   findBlock,
   type SegmentHead,
   SegmentKind,
-  viewOf,
 } from "../../../../storage/wal/log_format.ts";
 import type { LogRecord } from "../../../../storage/wal/log.ts";
 import { ballotRecord, copyRecord, mutationRecord } from "./log_fixture.ts";
